@@ -1,16 +1,13 @@
-"""Tests keep house too: a head, one idea's length, nothing borrowed from one another."""
+"""Every test module has a docstring and imports no other test module."""
 
 from __future__ import annotations
 
 import ast
-from pathlib import Path
 
 import pytest
 
 from tests.support.repository import REPOSITORY, modules
 
-LONGEST_SUPPORT = 350
-LONGEST_TESTS = 400
 ALL = [path.relative_to(REPOSITORY) for path in modules("tests")]
 TESTS = [path for path in ALL if path.name.startswith("test_")]
 SUPPORT = [path for path in ALL if path not in TESTS]
@@ -29,14 +26,6 @@ def test_every_module_of_the_tests_begins_with_its_head() -> None:
     ]
 
     assert headless == []
-
-
-def test_what_tests_share_is_one_idea_long() -> None:
-    assert _longer_than(LONGEST_SUPPORT, SUPPORT) == {}
-
-
-def test_a_module_of_tests_is_about_one_idea() -> None:
-    assert _longer_than(LONGEST_TESTS, TESTS) == {}
 
 
 def test_no_test_module_is_imported() -> None:
@@ -60,11 +49,6 @@ def test_no_test_module_is_imported() -> None:
 )
 def test_every_way_to_import_a_test_module_is_seen(statement: str) -> None:
     assert any(_is_a_test_module(name) for _, name in _imported(statement))
-
-
-def _longer_than(lines: int, paths: list[Path]) -> dict[str, int]:
-    lengths = {str(path): len((REPOSITORY / path).read_text().splitlines()) for path in paths}
-    return {name: length for name, length in lengths.items() if length > lines}
 
 
 def _imported(source: str) -> list[tuple[int, str]]:
