@@ -73,6 +73,8 @@ class S3:
     max_skew_s: int = setting("900", "How far a signature's time may be from ours.", kind=text.positive)
     idle_timeout_s: float = setting("60", "How long a request's body may send nothing before the request fails.", kind=text.positive_number)
     keep_alive_s: float = setting("75", "How long a connection may stay open without a request.", kind=text.positive_number)
+    stall_timeout_s: float = setting("25", "A request that waits this long for drives or the database without any progress fails with 503.", kind=text.positive_number)
+    signature_v2: bool = setting("true", "Accept AWS Signature Version 2, in the header and in presigned URLs.")
     access_log: bool = setting("true", "One JSON line per request at level info.")
     backlog: int = setting("1024", "Connections the kernel queues before they are accepted.", kind=text.positive)
 
@@ -107,7 +109,7 @@ class Nodes:
     key_file: Path = setting("$home/keys/node.key", "File with the key that authenticates gateways and workers to nodes.")
     socket_dir: Path = setting("$home/run", "Directory of the Unix sockets that hand out file descriptors.")
     descriptors: bool = setting("true", "Use file descriptors from nodes of the same host instead of HTTP.")
-    io_uring: bool = setting("true", "Let threads of the kernel, where it has them, do the durable writes of packs on this host.")
+    io_uring: bool = setting("true", "Ignored: all writes use threads. Accepted so that existing configurations still start.")
     gone_after_s: float = setting("10", "A drive whose identity is not found this long is gone, and its shards are repaired.", kind=text.positive_number)
     poll_s: float = setting("1", "How often the health loop asks each node.", kind=text.positive_number)
     reserve_fraction: float = setting("0.05", "Part of a drive kept free; writes stop there.", kind=text.fraction)

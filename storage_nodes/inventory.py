@@ -164,7 +164,7 @@ class _Routes:
         self._disk = disk
         self._patience_s = patience_s
         # A ring is for the packs of gateways, who have ways of their own not to wait for a drive.
-        wants_ring = settings.io_uring and patience_s is None
+        wants_ring = False
         self._ring = Ring.open() if wants_ring else None
         if wants_ring and self._ring is None:
             log.info("writes take threads: this kernel or sandbox gives no io_uring")
