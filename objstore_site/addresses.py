@@ -1,4 +1,4 @@
-"""Addresses as those who connect want to read them: Django, Celery, the drivers."""
+"""Addresses as those who connect want to read them: Django, the drivers."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 from psycopg import ProgrammingError, conninfo
 
-from core.config import Database, Redis
+from core.config import Database
 from core.conninfo import PRIMARY, SILENCE
 from core.errors import ConfigurationError
 
@@ -45,12 +45,3 @@ def django_database(database: Database) -> dict[str, Any]:
             **parts,
         },
     }
-
-
-def celery_broker(redis: Redis) -> str:
-    """Celery's name for the same Redis (it spells Unix sockets differently)."""
-    if redis.url.startswith("unix://"):
-        path, _, query = redis.url.removeprefix("unix://").partition("?")
-        database = query.removeprefix("db=") or "0"
-        return f"redis+socket://{path}?virtual_host={database}"
-    return redis.url or "redis://127.0.0.1:1/0"

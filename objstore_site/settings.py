@@ -7,7 +7,8 @@ from datetime import timedelta
 from pathlib import Path
 
 from core.config import config
-from objstore_site.addresses import celery_broker, django_database
+from core.redis_url import RedisAddress
+from objstore_site.addresses import django_database
 
 _config = config()
 
@@ -124,7 +125,9 @@ REST_FRAMEWORK = {
 LOGGING_CONFIG = None
 
 # Celery carries job ids; the row decides. See jobs/ for what a delivery means.
-CELERY_BROKER_URL = celery_broker(_config.redis)
+_redis = RedisAddress.parse(_config.redis.url or "unix:///nonexistent")
+CELERY_BROKER_URL = _redis.broker_url
+CELERY_BROKER_USE_SSL = dict(_redis.tls)
 CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
 # Shorter than any hang worth waiting for, longer than the longest step between two lease renewals.
 CELERY_BROKER_TRANSPORT_OPTIONS = {
@@ -132,6 +135,7 @@ CELERY_BROKER_TRANSPORT_OPTIONS = {
     "socket_timeout": 30,
     "socket_keepalive": True,
     "global_keyprefix": "objstore:",
+    **_redis.transport_options,
 }
 CELERY_TASK_TIME_LIMIT = (
     7000  # below the visibility timeout: a delivery is never in two hands for long

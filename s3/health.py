@@ -12,11 +12,11 @@ from time import monotonic
 from typing import Protocol
 
 import psycopg
-from redis import asyncio as redis
 from redis.exceptions import RedisError
 
 from core.database import Lanes
 from core.errors import StoreError
+from core.redis_url import RedisAddress
 from core.wording import counted
 from storage_nodes.inventory import count_active
 
@@ -39,7 +39,8 @@ class Readiness:
     ) -> None:
         self._answer_within_s = answer_within_s
         self._store = store
-        self._redis = redis.from_url(redis_url) if redis_url else None
+        address = RedisAddress.parse(redis_url) if redis_url else None
+        self._redis = address.async_client(timeout_s=answer_within_s) if address else None
         self._problems: list[str] = []
         self._asked_at = float("-inf")
         self._lock = asyncio.Lock()

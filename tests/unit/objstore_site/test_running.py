@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from core import config as configuration
-from objstore_site.addresses import celery_broker, django_database
+from objstore_site.addresses import django_database
 from objstore_site.running import Servers, reach_running_store, read_servers, write_servers
 
 LEFT = Servers(database_url="postgresql://a@/b?host=/c", redis_url="unix:///d?db=3")
@@ -55,9 +55,3 @@ def test_the_server_ends_an_idle_transaction_of_django_as_well() -> None:
         "-c idle_in_transaction_session_timeout=60000",
         "work_mem=64MB",
     ]
-
-
-def test_celery_reads_a_unix_socket_url() -> None:
-    redis = replace(configuration.config().redis, url=LEFT.redis_url)
-
-    assert celery_broker(redis) == "redis+socket:///d?virtual_host=3"

@@ -1,0 +1,165 @@
+"""`REDIS_URL`, parsed once for both redis-py and Celery's transport library, kombu.
+
+The two libraries read the same URL differently: kombu has its own spelling for Unix sockets, fails
+on most query options and does not verify certificates by default. Neither sees the original text.
+"""
+
+from __future__ import annotations
+
+import re
+import ssl
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import quote, urlsplit
+
+import redis
+import redis.asyncio
+from redis.connection import parse_url
+
+from core.errors import ConfigurationError
+
+_TRANSPORT_OPTIONS = {
+    "client_name",
+    "health_check_interval",
+    "retry_on_timeout",
+    "socket_connect_timeout",
+    "socket_keepalive",
+    "socket_timeout",
+}
+# kombu chooses its own protocol version and needs several connections of its own.
+_CLIENT_ONLY_OPTIONS = {"max_connections", "protocol"}
+_TLS_OPTIONS = {
+    "ssl_ca_certs",
+    "ssl_ca_data",
+    "ssl_ca_path",
+    "ssl_cert_reqs",
+    "ssl_certfile",
+    "ssl_check_hostname",
+    "ssl_ciphers",
+    "ssl_exclude_verify_flags",
+    "ssl_include_verify_flags",
+    "ssl_keyfile",
+    "ssl_min_version",
+    "ssl_password",
+}
+_VERIFY_MODES = {
+    "none": ssl.CERT_NONE,
+    "optional": ssl.CERT_OPTIONAL,
+    "required": ssl.CERT_REQUIRED,
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class RedisAddress:
+    """A Redis server and how to connect to it. `tls` is empty for a plain connection."""
+
+    host: str
+    port: int
+    socket_path: str | None
+    db: int
+    username: str | None
+    password: str | None = field(repr=False)
+    tls: Mapping[str, Any] = field(repr=False)
+    options: Mapping[str, Any]
+
+    @classmethod
+    def parse(cls, url: str) -> RedisAddress:
+        """Read a URL in redis-py's syntax. A `ConfigurationError` never quotes the password."""
+        scheme = _validated_scheme(url)
+        try:
+            values: dict[str, Any] = parse_url(url)  # type: ignore[no-untyped-call]
+        except ValueError as error:
+            raise ConfigurationError(f"REDIS_URL: {error}") from None
+        values.pop("connection_class", None)
+        address = cls(
+            host=values.pop("host", "localhost"),
+            port=values.pop("port", 6379),
+            socket_path=values.pop("path", None),
+            db=values.pop("db", 0),
+            username=values.pop("username", None),
+            password=values.pop("password", None),
+            tls=_with_verification(_take(values, _TLS_OPTIONS)) if scheme == "rediss" else {},
+            options=_take(values, _TRANSPORT_OPTIONS | _CLIENT_ONLY_OPTIONS),
+        )
+        if values:
+            name = min(values)
+            reason = "needs rediss://" if name in _TLS_OPTIONS else "is not supported"
+            raise ConfigurationError(f"REDIS_URL: the option {name!r} {reason}")
+        for name in ("socket_timeout", "socket_connect_timeout"):
+            if not 0 < address.options.get(name, 1) <= 86400:
+                raise ConfigurationError(f"REDIS_URL: {name} must be above 0 and at most 86400")
+        return address
+
+    def client(self, *, timeout_s: float) -> redis.Redis:
+        """A blocking client. `timeout_s` applies where the URL sets no time-out."""
+        return redis.Redis(**self._client_arguments(timeout_s))
+
+    def async_client(self, *, timeout_s: float) -> redis.asyncio.Redis:
+        """An asyncio client. `timeout_s` applies where the URL sets no time-out."""
+        return redis.asyncio.Redis(**self._client_arguments(timeout_s))
+
+    @property
+    def broker_url(self) -> str:
+        """Celery's `broker_url`; use it with `transport_options`, and `tls` as `broker_use_ssl`."""
+        login = ""
+        if self.username or self.password:
+            login = f"{quote(self.username or '', safe='')}:{quote(self.password or '', safe='')}@"
+        if self.socket_path:
+            return f"redis+socket://{login}{quote(self.socket_path)}?virtual_host={self.db}"
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{'rediss' if self.tls else 'redis'}://{login}{host}:{self.port}/{self.db}"
+
+    @property
+    def transport_options(self) -> dict[str, Any]:
+        """The URL's part of Celery's `broker_transport_options`."""
+        return {name: value for name, value in self.options.items() if name in _TRANSPORT_OPTIONS}
+
+    def _client_arguments(self, timeout_s: float) -> dict[str, Any]:
+        return {
+            "host": self.host,
+            "port": self.port,
+            "unix_socket_path": self.socket_path,
+            "db": self.db,
+            "username": self.username,
+            "password": self.password,
+            "socket_timeout": timeout_s,
+            "socket_connect_timeout": timeout_s,
+            # Callers are health checks: they want the first answer, not retries with back-off.
+            "retry": None,
+            "ssl": bool(self.tls),
+            **self.tls,
+            **self.options,
+        }
+
+
+def _validated_scheme(url: str) -> str:
+    """The URL's scheme, after refusing what redis-py would misread or quote in its message."""
+    try:
+        parts = urlsplit(url)
+        _ = parts.port
+    except ValueError:
+        raise ConfigurationError(
+            "REDIS_URL: invalid host or port; percent-encode / ? # [ ] in a password"
+        ) from None
+    if parts.scheme not in ("redis", "rediss", "unix"):
+        raise ConfigurationError("REDIS_URL is none of redis://HOST, rediss://HOST, unix:///PATH")
+    if parts.scheme == "unix":
+        if parts.hostname or not parts.path:
+            raise ConfigurationError("REDIS_URL: write a socket as unix:///ABSOLUTE/PATH")
+    elif not re.fullmatch(r"/?[0-9]*/?", parts.path):
+        raise ConfigurationError("REDIS_URL: the path must be a database number, such as /0")
+    return parts.scheme
+
+
+def _take(values: dict[str, Any], names: set[str]) -> dict[str, Any]:
+    return {name: values.pop(name) for name in names & values.keys()}
+
+
+def _with_verification(options: dict[str, Any]) -> dict[str, Any]:
+    """Verify the certificate and its host name unless the URL turns that off."""
+    mode = _VERIFY_MODES.get(options.get("ssl_cert_reqs", "required").lower().removeprefix("cert_"))
+    if mode is None:
+        raise ConfigurationError("REDIS_URL: ssl_cert_reqs must be required, optional or none")
+    check_hostname = mode != ssl.CERT_NONE and options.get("ssl_check_hostname", True)
+    return {**options, "ssl_cert_reqs": mode, "ssl_check_hostname": check_hostname}

@@ -1,0 +1,149 @@
+"""Celery and redis-py reach the same real Redis from one `REDIS_URL`, or both refuse it."""
+
+import runpy
+import socket
+import subprocess
+import tempfile
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from urllib.parse import quote
+from uuid import uuid4
+
+import pytest
+import redis
+from celery import Celery
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from kombu.exceptions import OperationalError
+
+from core.config import override
+from core.errors import ConfigurationError
+from core.redis_url import RedisAddress
+from objstore_site import settings
+from objstore_site.local import programs
+from objstore_site.local.waiting import wait_until
+
+PASSWORD = "secret;/@ +%41?#"
+
+
+def write_certificate(path):
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name.from_rfc4514_string("CN=localhost")
+    now, day = datetime.now(UTC), timedelta(days=1)
+    certificate = (
+        x509.CertificateBuilder(name, name, key.public_key(), 1, now - day, now + day)
+        .add_extension(x509.SubjectAlternativeName([x509.DNSName("localhost")]), critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    pem = serialization.Encoding.PEM
+    path.write_bytes(
+        certificate.public_bytes(pem)
+        + key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    )
+
+
+@pytest.fixture(scope="module")
+def server():
+    """A Redis on TCP, TLS and a Unix socket; yields the values for the URL templates."""
+    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
+        port, tls = a.getsockname()[1], b.getsockname()[1]
+    with tempfile.TemporaryDirectory() as directory:
+        pem, unix = Path(directory, "server.pem"), Path(directory, "redis.sock")
+        write_certificate(pem)
+        command = [
+            programs.redis_server(), "--bind", "127.0.0.1", "--port", str(port), "--save", "",
+            "--unixsocket", unix, "--requirepass", PASSWORD, "--tls-port", str(tls),
+            "--tls-cert-file", pem, "--tls-key-file", pem, "--tls-auth-clients", "no",
+            "--user", "jobs", "on", ">other", "~*", "&*", "+@all",
+        ]  # fmt: skip
+        with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL) as process:
+            try:
+                wait_until(lambda: accepts(tls) and unix.exists(), what="Redis", timeout_s=30)
+                pw = quote(PASSWORD, safe="")
+                yield {"port": port, "tls": tls, "ca": pem, "unix": unix, "pw": pw}
+            finally:
+                process.kill()
+
+
+def accepts(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def broker_connection(url):
+    with override(redis={"url": url}):
+        values = runpy.run_path(settings.__file__)
+    app = Celery(set_as_current=False, fixups=[])
+    app.config_from_object(values, namespace="CELERY")
+    return app.connection_for_write()
+
+
+@pytest.mark.parametrize(
+    ("template", "db"),
+    [
+        ("redis://:{pw}@127.0.0.1:{port}", 0),
+        ("redis://:{pw}@127.0.0.1:{port}?db=3", 3),
+        ("redis://jobs:other@127.0.0.1:{port}/2?socket_timeout=5&health_check_interval=9", 2),
+        ("redis://127.0.0.1:{port}/1?password={pw}&protocol=2&retry_on_timeout=true", 1),
+        ("unix://{unix}?password={pw}&db=4&socket_timeout=5&socket_keepalive=true", 4),
+        ("unix://jobs:other@{unix}", 0),
+        ("rediss://:{pw}@localhost:{tls}/5?ssl_ca_certs={ca}", 5),
+        ("rediss://:{pw}@127.0.0.1:{tls}?ssl_ca_certs={ca}&ssl_check_hostname=false", 0),
+        ("rediss://:{pw}@127.0.0.1:{tls}?ssl_cert_reqs=CERT_NONE", 0),
+    ],
+)
+async def test_every_client_reaches_the_same_database(server, template, db):
+    url, name = template.format(**server), uuid4().hex
+    address = RedisAddress.parse(url)
+
+    with broker_connection(url) as connection, connection.SimpleQueue(name) as queue:
+        queue.put("job")
+        with address.client(timeout_s=30) as client:
+            assert client.client_info()["db"] == db
+            assert client.llen(f"objstore:{name}") == 1
+        async with address.async_client(timeout_s=30) as client:
+            assert await client.llen(f"objstore:{name}") == 1
+        message = queue.get(timeout=30)
+        message.ack()
+
+        assert message.payload == "job"
+        assert queue.channel.socket_timeout == (5 if "socket_timeout" in url else 30)
+        assert "secret" not in connection.as_uri() + repr(address)
+
+
+@pytest.mark.parametrize(
+    "template",
+    ["rediss://:{pw}@localhost:{tls}", "rediss://:{pw}@127.0.0.1:{tls}?ssl_ca_certs={ca}"],
+    ids=["unknown authority", "wrong host name"],
+)
+async def test_every_client_verifies_the_certificate(server, template):
+    url = template.format(**server)
+
+    with pytest.raises(OperationalError, match="CERTIFICATE_VERIFY_FAILED"):
+        broker_connection(url).ensure_connection(max_retries=0)
+    with pytest.raises(redis.ConnectionError, match="CERTIFICATE_VERIFY_FAILED"):
+        RedisAddress.parse(url).client(timeout_s=30).ping()
+    with pytest.raises(redis.ConnectionError, match="CERTIFICATE_VERIFY_FAILED"):
+        await RedisAddress.parse(url).async_client(timeout_s=30).ping()
+
+
+@pytest.mark.parametrize(
+    ("url", "message"),
+    [
+        ("localhost:6379", "redis://HOST"),
+        ("redis://:secret/x@localhost", "percent-encode"),
+        ("redis://:secret@localhost/jobs", "database number"),
+        ("redis://:secret@localhost?db=x", "'db'"),
+        ("redis://localhost?socket_timout=5", "'socket_timout' is not supported"),
+        ("redis://localhost?socket_timeout=0", "above 0"),
+        ("redis://localhost?ssl_ca_certs=ca.pem", "needs rediss://"),
+        ("rediss://localhost?ssl_cert_reqs=requried", "required, optional or none"),
+        ("unix://run/redis.sock", "ABSOLUTE"),
+    ],
+)
+def test_an_unusable_url_is_refused_without_its_password(url, message):
+    with pytest.raises(ConfigurationError, match=message) as caught:
+        RedisAddress.parse(url)
+
+    assert "secret" not in str(caught.value)
