@@ -18,7 +18,6 @@ import psycopg
 from core.config import Config, Nodes
 from core.database import MISC, Lanes
 from core.errors import DriveGone, StoreError
-from core.ring import Ring
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey, load
@@ -163,11 +162,6 @@ class _Routes:
         self._secret = key.secret
         self._disk = disk
         self._patience_s = patience_s
-        # A ring is for the packs of gateways, who have ways of their own not to wait for a drive.
-        wants_ring = False
-        self._ring = Ring.open() if wants_ring else None
-        if wants_ring and self._ring is None:
-            log.info("writes take threads: this kernel or sandbox gives no io_uring")
         self._host = this_host()
         self._nodes: dict[str, HttpNode] = {}
         # Drive id -> what its store was made from, and the store.
@@ -198,8 +192,6 @@ class _Routes:
     async def close(self) -> None:
         """For good."""
         await self.forget_all_but({})
-        if self._ring is not None:
-            self._ring.close()
 
     def _way(self, view: DriveView) -> tuple[UUID, str | Path]:
         """Which drive, and the socket or address that leads to it."""
@@ -217,7 +209,6 @@ class _Routes:
                 secret=self._secret,
                 timeout_s=timeout_s,
                 disk=self._disk,
-                ring=self._ring,
                 patience_s=self._patience_s,
             )
         node = self._nodes.get(leads)

@@ -1,6 +1,6 @@
 """Every touch of a file system that durability hangs on, in one class that tests can make fail.
 
-Here: thin system calls with a fixed meaning, blocking but for one. Not here: in which order they
+Here: thin system calls with a fixed meaning, all blocking. Not here: in which order they
 make a promise (`drive`, `trash`, `identity`). Paths are relative to a directory descriptor.
 """
 
@@ -11,7 +11,6 @@ import os
 from collections.abc import Sequence
 
 from core import linux
-from core.ring import Ring
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 
@@ -27,8 +26,6 @@ OUT_OF_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})
 SHORT_OF_SOMETHING = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EAGAIN, errno.EINTR}
 )
-# What a ring answers that could not do it this way, or not now; the drive is not to blame.
-_NOT_BY_RING = UNSUPPORTED | {errno.EAGAIN, errno.EINTR, errno.ECANCELED, errno.ENOMEM}
 # Buffers one pwritev takes (IOV_MAX).
 _MAX_BUFFERS = 1024
 
@@ -61,10 +58,6 @@ class Disk:
 
     def open_folder(self, path: str, *, root: int) -> int:
         return self.open(path, os.O_RDONLY | os.O_DIRECTORY, root=root)
-
-    def open_unnamed(self, folder: int) -> int:
-        """A file without a name in `folder`, which may be linked into it later."""
-        return self.open(".", os.O_TMPFILE | os.O_RDWR, root=folder)
 
     def reopen(self, fd: int, flags: int) -> int:
         """The same file opened anew: an open file description with its own error record."""
@@ -101,23 +94,6 @@ class Disk:
         written = _written(fd, offset, buffers, 0)
         self.fdatasync(fd)
         return written
-
-    async def write_by(
-        self, ring: Ring, fd: OwnedFd, offset: int, buffers: Buffers, *, durably: bool
-    ) -> bool:
-        """`write` or `write_durably` without a thread. False when that could not be done, or not
-        whole: then nothing counts, and the same call with a thread puts it right.
-        """
-        flags = linux.RWF_DSYNC if durably and not self.skip_fsync else 0
-        asked = ring.write(fd.fd, offset, buffers, flags, fd)
-        if asked is None:
-            return False
-        try:
-            return await asked == sum(map(len, buffers))
-        except OSError as error:
-            if error.errno not in _NOT_BY_RING:
-                raise
-            return False
 
     def bypass_cache(self, fd: int) -> bool:
         """Write past the page cache from now on. False where the file system cannot."""
@@ -166,7 +142,7 @@ class Disk:
     def mkdir(self, path: str, *, root: int) -> None:
         os.mkdir(path, 0o700, dir_fd=root)
 
-    def link_unnamed(self, fd: int, name: str, *, folder: int) -> None:
+    def link_open_file(self, fd: int, name: str, *, folder: int) -> None:
         # dst_dir_fd makes CPython use linkat(AT_SYMLINK_FOLLOW); plain link() would fail EXDEV.
         os.link(f"/proc/self/fd/{fd}", name, dst_dir_fd=folder, follow_symlinks=True)
 

@@ -1,7 +1,10 @@
 """Files of a drive that have no published name yet.
 
-Here: making them, unnamed where the file system can, else in a folder of their own; giving them a
+Here: making them, in a folder of their own; giving them a
 name that is free. Not here: the order of fsyncs (`drive`), names that are taken (`trash`).
+
+They are never made with O_TMPFILE: btrfs does not log the fsync of a file without links, so a power
+cut would leave the published shard empty.
 
 Promise: what a crash leaves of them nobody can reach by a shard's name, and `sweep` removes it.
 OSErrors are the caller's to judge.
@@ -12,7 +15,7 @@ import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from storage_nodes.node.disk import UNSUPPORTED, Disk, OwnedFd
+from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
 from storage_nodes.shard_name import FileName
 from storage_nodes.stores.base import Purpose
@@ -44,12 +47,7 @@ class Drafts:
 
     def new(self, name: FileName, presence: int) -> OpenFile:
         """An empty file that is to have this name."""
-        folder = self._folders.open(name.folder)
-        try:
-            return OpenFile(name, OwnedFd(self._disk.open_unnamed(folder.fd)), None, presence)
-        except OSError as error:
-            if error.errno not in UNSUPPORTED:
-                raise
+        self._folders.open(name.folder)
         self._folders.open(FOLDER)
         path = f"{FOLDER}/{_unique(name)}"
         fd = self._disk.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, root=self._root.fd)
@@ -57,17 +55,14 @@ class Drafts:
 
     def link(self, file: OpenFile, folder: int) -> None:
         """Give it its name in the open `folder`; FileExistsError when another file has it."""
-        if file.temporary is None:
-            self._disk.link_unnamed(file.fd.fd, str(file.name), folder=folder)
-        else:
-            self._disk.link(file.temporary, file.name.path, root=self._root.fd)
+        self._disk.link_open_file(file.fd.fd, str(file.name), folder=folder)
 
     @contextmanager
     def named(self, file: OpenFile) -> Iterator[str]:
         """A path that leads to the file until it is renamed or this ends."""
         folder = self._folders.open(FOLDER)
         text = _unique(file.name)
-        self._disk.link_unnamed(file.fd.fd, text, folder=folder.fd)
+        self._disk.link_open_file(file.fd.fd, text, folder=folder.fd)
         path = f"{FOLDER}/{text}"
         try:
             yield path
@@ -76,9 +71,9 @@ class Drafts:
 
     def discard(self, file: OpenFile) -> None:
         """Forget the name it has among the drafts, if it has one."""
-        if file.temporary is not None:
-            self._unlink_quietly(file.temporary)
-            file.temporary = None
+        temporary, file.temporary = file.temporary, None
+        if temporary is not None:
+            self._unlink_quietly(temporary)
 
     def sweep(self) -> None:
         """Remove what writers of an earlier presence left unpublished."""

@@ -277,9 +277,9 @@ class Drive:
             if if_taken == "replace":
                 with self._drafts.named(file) as path:
                     self.trash_bin.supplant(file.name, path)
-        self.discard(file)
         _before_folder_sync.hit()
         self._folders.sync(file.name.folder)
+        self.discard(file)
         # A drive that left or was fenced meanwhile has promised nothing.
         self._verify()
         self.check_writable()

@@ -214,10 +214,9 @@ class _Connection:
     ) -> Outcome:
         purpose = as_purpose(arguments["purpose"])
         file = drive.create(name, purpose, arguments.get("size"), payload)
-        fd = drive.descriptor(file)
         if not file.published:
             self._files[arguments["file"]] = file
-        return None, fd
+        return None, drive.descriptor(file)
 
     def _abandon(self, arguments: dict[str, Any]) -> None:
         file = self._files.pop(arguments["file"], None)

@@ -18,7 +18,6 @@ from uuid import UUID
 
 from core.errors import NodeUnreachable
 from core.hands import Hands, Patience
-from core.ring import Ring
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.shard_name import FileName, JournalName, ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
@@ -46,13 +45,10 @@ class LocalShardStore:
         secret: bytes,
         timeout_s: float,
         disk: Disk | None = None,
-        ring: Ring | None = None,
         patience_s: float | None = None,
     ) -> None:
-        assert ring is None or patience_s is None, "what a ring writes is waited for without end"
         self.drive = drive
         self.disk = disk or Disk()
-        self.ring = ring
         self.timeout_s = timeout_s
         self._links = Links(
             drive, socket=socket, secret=secret, timeout_s=timeout_s, queues=patience_s is None
@@ -94,7 +90,8 @@ class LocalShardStore:
             raise
         published = purpose == "pack"
         owned = _owned(fd)
-        is_direct = uncached and self.disk.bypass_cache(owned.fd)
+        if uncached:
+            self.disk.bypass_cache(owned.fd)
         return LocalShardFile(
             self,
             link,
@@ -104,7 +101,6 @@ class LocalShardStore:
             stamp,
             end=len(header),
             published=published,
-            is_direct=is_direct,
         )
 
     async def open(self, name: FileName, *, trashed: bool = False) -> LocalShardReader:

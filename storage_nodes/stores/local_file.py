@@ -1,9 +1,8 @@
 """A descriptor for writing, received from the node of a drive on this host.
 
 Here: what a holder of one owes (node-protocol.md §3): after each fdatasync look at the drive's
-page, the connection and `st_nlink`; report every error; never again sync what failed. Durable
-writes, and those past the page cache, go through the process's ring, where it has one; what else
-blocks, through the drive's threads.
+page, the connection and `st_nlink`; report every error; never again sync what failed. Whatever
+blocks goes through the drive's threads.
 Not here: how it was had (`local`).
 """
 
@@ -23,7 +22,6 @@ from core.errors import (
     StoreError,
 )
 from core.hands import Hands
-from core.ring import Ring
 from storage_nodes.node.disk import (
     OUT_OF_SPACE,
     SHORT_OF_SOMETHING,
@@ -45,7 +43,6 @@ class Store(Protocol):
 
     drive: UUID
     disk: Disk
-    ring: Ring | None
     timeout_s: float
     writing: Hands
     syncing: Hands
@@ -69,7 +66,6 @@ class LocalShardFile:
         *,
         end: int,
         published: bool,
-        is_direct: bool = False,
     ) -> None:
         self.name = name
         self._store = store
@@ -78,7 +74,6 @@ class LocalShardFile:
         self._handle = handle
         self._stamp = stamp
         self._published = published
-        self._is_direct = is_direct  # written past the page cache
         self._end = end  # of what was written, or may have been
         # Whether all that was written so far is durable. A pack comes with a durable header.
         self._is_durable = published
@@ -130,11 +125,9 @@ class LocalShardFile:
         fd = self._writable()
         in_one = self._takes_one_call(offset, buffers, sync)
         try:
-            by_ring = in_one if sync else self._is_direct
-            if not (by_ring and await self._by_ring(fd, offset, buffers, sync)):
-                # The thread only waits for the disk: each call more would wait for the loop.
-                hands = self._store.syncing if sync else self._store.writing
-                await hands.run(self._put, fd, offset, buffers, sync, in_one)
+            # The thread only waits for the disk: each call more would wait for the loop.
+            hands = self._store.syncing if sync else self._store.writing
+            await hands.run(self._put, fd, offset, buffers, sync, in_one)
             if sync:
                 self._check_counts(fd)
         except NodeUnreachable:
@@ -142,14 +135,6 @@ class LocalShardFile:
             raise
         except OSError as error:
             await self._failed(error)
-
-    async def _by_ring(
-        self, fd: OwnedFd, offset: int, buffers: Sequence[Buffer], sync: bool
-    ) -> bool:
-        ring = self._store.ring
-        return ring is not None and await self._store.disk.write_by(
-            ring, fd, offset, buffers, durably=sync
-        )
 
     def _takes_one_call(self, offset: int, buffers: Sequence[Buffer], sync: bool) -> bool:
         """Note what is written; is it all that has to become durable, so that one call will do?"""

@@ -9,26 +9,24 @@ warning says why.
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from itertools import pairwise
+from contextlib import contextmanager
 from mmap import mmap
 from pathlib import Path
+from uuid import uuid4
 
 import psycopg
 import pytest
 
-from core import bridge, linux
+from core import bridge
 from core import config as configuration
-from core.ring import Ring
 from jobs import statements
 from storage_nodes import journal_files
-from storage_nodes.node.disk import Disk, OwnedFd
+from storage_nodes.shard_name import ShardName
 from tests.support import power
 from tests.support.journals import begin, change, copy_changes
-from tests.support.nodes import RunningNode, make_known
+from tests.support.nodes import RunningNode, make_known, opened
 from tests.support.power import FileSystem
 from workers import storage as worker_storage
 from workers.storage import ClusterStorage
@@ -36,11 +34,6 @@ from workers.storage import ClusterStorage
 pytestmark = pytest.mark.cluster
 
 SIZE = 64 << 10
-BLOCK = 16 << 10
-# Files written at once on a drive, and for how long it hangs.
-PACKS = 4
-PACK_SIZE = 16 << 20
-HUNG_S = 4.0
 # How long background work waits for a drive, and the most a round of the journal may take with one
 # that hangs: a request to its node, a flush, and what is in no hurry on a busy machine.
 PATIENCE_S = 1.0
@@ -50,84 +43,21 @@ ROUNDS = 4
 TURN_S = 5.0
 
 
-@pytest.fixture
-async def ring() -> Ring:
-    made = Ring.open()
-    if made is None:
-        pytest.skip("this kernel or sandbox gives no io_uring")
-    return made
-
-
-def opened(path: Path, *, uncached: bool, written: bool = False, size: int = SIZE) -> OwnedFd:
-    """A file with room set aside, as a pack is: its blocks written before, or not yet."""
-    file = OwnedFd(os.open(path, os.O_RDWR | os.O_CREAT))
-    Disk().allocate(file.fd, size, as_length=True)
-    if written:
-        os.pwrite(file.fd, bytes(size), 0)
-        os.fsync(file.fd)
-    if uncached:
-        Disk().bypass_cache(file.fd)
-    return file
-
-
 @pytest.mark.parametrize("uncached", [False, True])
-@pytest.mark.parametrize("written", [False, True])
-async def test_a_frozen_file_system_holds_up_neither_the_loop_nor_another(
-    disk: FileSystem, ring: Ring, tmp_path: Path, *, uncached: bool, written: bool
-) -> None:
-    content = mmap(-1, SIZE)
-    hung = opened(disk.root / "hung", uncached=uncached, written=written)
-    well = opened(tmp_path / "well", uncached=uncached, written=written)
-
-    with disk.frozen():
-        waiting = asyncio.create_task(
-            Disk().write_by(ring, hung, 0, [memoryview(content)], durably=True)
-        )
-        async with asyncio.timeout(TURN_S):
-            assert await Disk().write_by(ring, well, 0, [memoryview(content)], durably=True)
-        assert not waiting.done()
-
-    assert await waiting
-    ring.close()
-
-
-@pytest.mark.parametrize("kind", power.KINDS)
-@pytest.mark.parametrize("uncached", [False, True])
-async def test_a_hung_device_does_not_hold_up_the_loop(
-    ring: Ring, kind: str, *, uncached: bool
-) -> None:
-    power.need(kind)
-    with power.file_system("ext4") as outer, outer.device(kind) as disk:
-        turns = await turns_beside_writes(ring, outer, disk, uncached=uncached)
-    ring.close()
-
-    assert max(after - before for before, after in pairwise(turns)) < HUNG_S / 2
-
-
-async def turns_beside_writes(
-    ring: Ring, outer: FileSystem, disk: FileSystem, *, uncached: bool
-) -> list[float]:
-    """When the loop came round while the device hung and more and more writes to it waited."""
-    packs = [opened(disk.root / str(n), uncached=uncached, size=PACK_SIZE) for n in range(PACKS)]
-    content, turns, waiting = mmap(-1, BLOCK), list[float](), list[asyncio.Future[int]]()
-    with ExitStack() as hung:
-        freezing = asyncio.create_task(
-            asyncio.to_thread(hung.enter_context, outer.frozen()), name="freezing"
-        )
-        hangs_since = None
-        while hangs_since is None or turns[-1] < hangs_since + HUNG_S:
-            turns.append(time.monotonic())
-            if hangs_since is None and freezing.done():
-                hangs_since = turns[-1]
-            offset = len(turns) * BLOCK
-            for pack in packs:
-                asked = ring.write(pack.fd, offset, [memoryview(content)], linux.RWF_DSYNC, pack)
-                if asked is not None:  # the ring is full once so many wait
-                    waiting.append(asked)
-            await asyncio.sleep(0.02)
-    assert not all(each.done() for each in waiting)
-    assert set(await asyncio.gather(*waiting)) == {BLOCK}
-    return turns
+async def test_a_frozen_file_system_holds_up_neither_the_loop_nor_another(disk, tmp_path, uncached):
+    content = [memoryview(mmap(-1, SIZE))]
+    name = ShardName(uuid4(), 1, 0)
+    with node_with(disk, tmp_path) as node:
+        async with opened(node, 0) as first, opened(node, 1) as second:
+            hung = await first.create(name, purpose="pack", uncached=uncached)
+            well = await second.create(name, purpose="pack", uncached=uncached)
+            with disk.frozen():
+                waiting = asyncio.create_task(hung.write(0, content, sync=True))
+                async with asyncio.timeout(TURN_S):
+                    await well.write(0, content, sync=True)
+                assert not waiting.done()
+            await waiting
+            await hung.close()
 
 
 def test_the_journal_goes_on_while_one_of_its_drives_hangs(database: str, tmp_path: Path) -> None:

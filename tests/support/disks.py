@@ -5,8 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 from uuid import UUID
 
-from core.ring import Ring
-from storage_nodes.node.disk import Buffers, Disk, OwnedFd, SyncFailed
+from storage_nodes.node.disk import Buffers, Disk, SyncFailed
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.identity import format_drive
 from storage_nodes.node.slot import Slot, Slots
@@ -36,14 +35,6 @@ class TestDisk(Disk):
         """Every further `operation` fails; or only those on one thing: `fsync shards`."""
         self.faults[operation] = errno
 
-    def open_unnamed(self, folder: int) -> int:
-        if "open_unnamed" in self.faults:
-            number = self.faults["open_unnamed"]
-            raise OSError(number, os.strerror(number))
-        fd = super().open_unnamed(folder)
-        self.names[fd] = "file"
-        return fd
-
     def open_folder(self, path: str, *, root: int) -> int:
         fd = super().open_folder(path, root=root)
         self.names[fd] = path
@@ -52,8 +43,11 @@ class TestDisk(Disk):
     def open(self, path: str, flags: int, *, root: int) -> int:
         if self.meanwhile:
             self.meanwhile.pop()()
+        is_draft = path.startswith("tmp/")
+        if is_draft:
+            self._meet("create", "file")
         fd = super().open(path, flags, root=root)
-        self.names[fd] = path
+        self.names[fd] = "file" if is_draft else path
         return fd
 
     def write(self, fd: int, offset: int, buffers: Buffers) -> int:
@@ -67,12 +61,6 @@ class TestDisk(Disk):
     def write_durably(self, fd: int, offset: int, buffers: Buffers) -> int:
         self._meet("write_durably", self.names.get(fd, "?"))
         return super().write_durably(fd, offset, buffers)
-
-    async def write_by(
-        self, ring: Ring, fd: OwnedFd, offset: int, buffers: Buffers, *, durably: bool
-    ) -> bool:
-        self._meet("write_durably_by" if durably else "write_by", self.names.get(fd.fd, "?"))
-        return await super().write_by(ring, fd, offset, buffers, durably=durably)
 
     def allocate(self, fd: int, size_bytes: int, *, as_length: bool = False) -> None:
         self._meet("allocate", "")
@@ -93,9 +81,9 @@ class TestDisk(Disk):
         self._meet("mkdir", path)
         super().mkdir(path, root=root)
 
-    def link_unnamed(self, fd: int, name: str, *, folder: int) -> None:
+    def link_open_file(self, fd: int, name: str, *, folder: int) -> None:
         self._meet("link", name)
-        super().link_unnamed(fd, name, folder=folder)
+        super().link_open_file(fd, name, folder=folder)
 
     def link(self, source: str, target: str, *, root: int) -> None:
         self._meet("link", target)

@@ -20,7 +20,6 @@ from uuid import UUID, uuid4
 import psycopg
 
 from core import config as configuration
-from core.ring import Ring
 from storage_nodes.node import keyfile
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host
@@ -105,7 +104,6 @@ class RunningNode:
         self,
         number: int = 0,
         disk: Disk | None = None,
-        ring: Ring | None = None,
         patience_s: float | None = None,
     ) -> LocalShardStore:
         return LocalShardStore(
@@ -114,7 +112,6 @@ class RunningNode:
             secret=self.key.secret,
             timeout_s=WITHIN_S,
             disk=disk,
-            ring=ring,
             patience_s=patience_s,
         )
 
@@ -174,11 +171,10 @@ async def opened(
     node: RunningNode,
     drive: int = 0,
     disk: Disk | None = None,
-    ring: Ring | None = None,
     patience_s: float | None = None,
 ) -> AsyncIterator[LocalShardStore]:
     """One of its drives, over the socket."""
-    store = node.local(drive, disk, ring, patience_s)
+    store = node.local(drive, disk, patience_s)
     yield store
     await store.close()
 

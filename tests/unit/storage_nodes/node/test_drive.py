@@ -1,6 +1,7 @@
 """What a drive promises, step by step and fault by fault."""
 
 import errno
+import os
 import re
 from uuid import UUID
 
@@ -58,20 +59,17 @@ def test_a_name_is_taken_over_when_both_files_are_durable_under_another(
         *("fsync file", "link NAME"),  # which is taken
         *("link NAME", "mkdir trash", "fsync trash", "fsync ."),
         *("link trash/NAME", "fsync trash"),
-        *("rename tmp/NAME", "unlink tmp/NAME", f"fsync {FOLDER}"),
+        *("rename tmp/NAME", "unlink tmp/NAME", f"fsync {FOLDER}", "unlink tmp/NAME"),
     ]
     assert on_disk.drive.read(NAME, 0, 10) == b"second"
     assert files_below(on_disk.path / "tmp") == []
 
 
-@pytest.mark.parametrize("unnamed", [True, False], ids=["unnamed", "without unnamed files"])
 @pytest.mark.parametrize("step", ["link", "rename", "fsync trash", f"fsync {FOLDER}"])
 def test_a_failing_step_of_a_replacement_leaves_one_of_the_two_under_the_name(
-    on_disk: DriveOnDisk, disk: TestDisk, step: str, unnamed: bool
+    on_disk: DriveOnDisk, disk: TestDisk, step: str
 ) -> None:
     on_disk.publish(NAME, b"first")
-    if not unnamed:
-        disk.fail("open_unnamed", errno.EOPNOTSUPP)
     file = draft(on_disk, b"second")
     disk.fail(step, errno.EIO)
     with pytest.raises(DriveFenced):
@@ -170,20 +168,22 @@ def test_a_pack_is_durable_with_header_and_name_before_it_is_handed_out(
     assert disk.trace[at : at + 5] == ["allocate", "write file", *published]
 
 
-def test_without_unnamed_files_a_shard_is_published_all_the_same(
-    on_disk: DriveOnDisk, disk: TestDisk
-) -> None:
-    disk.fail("open_unnamed", errno.EOPNOTSUPP)
-    on_disk.publish(NAME)
+@pytest.mark.parametrize("purpose", ["shard", "pack"])
+def test_a_file_has_a_name_whenever_it_is_synced(on_disk, disk, monkeypatch, purpose):
+    """btrfs does not log the fsync of a file without links."""
+    links = []
+    monkeypatch.setattr(os, "fsync", lambda fd: links.append(os.fstat(fd).st_nlink))
 
-    assert on_disk.drive.read(NAME, 0, 10) == b"bytes"
+    on_disk.drive.publish(on_disk.drive.create(NAME, purpose, None, b"bytes"))
+
+    assert min(links) >= 1
+    steps = ["create file", "fsync file", f"link {NAME}", f"fsync {FOLDER}"]
+    assert [step for step in disk.trace if step in steps] == steps
+    assert disk.trace[-1].startswith("unlink tmp/")
     assert files_below(on_disk.path / "tmp") == []
 
 
-def test_without_unnamed_files_a_name_is_still_never_taken_twice(
-    on_disk: DriveOnDisk, disk: TestDisk
-) -> None:
-    disk.fail("open_unnamed", errno.EOPNOTSUPP)
+def test_a_name_is_never_taken_twice(on_disk: DriveOnDisk, disk: TestDisk) -> None:
     on_disk.publish(NAME, b"first")
     on_disk.publish(NAME, b"second")
     with pytest.raises(ShardExists):
@@ -200,7 +200,7 @@ def test_leftovers_of_a_crash_are_swept_at_start(on_disk: DriveOnDisk) -> None:
     assert files_below(on_disk.path / "tmp") == []
 
 
-@pytest.mark.parametrize("step", ["fsync", "link", "write", "open_unnamed", "mkdir", "allocate"])
+@pytest.mark.parametrize("step", ["fsync", "link", "write", "create", "mkdir", "allocate"])
 def test_a_failing_step_of_writing_fences_the_drive_and_publishes_nothing(
     on_disk: DriveOnDisk, disk: TestDisk, step: str
 ) -> None:

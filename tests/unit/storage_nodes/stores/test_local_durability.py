@@ -1,15 +1,13 @@
-"""What a holder of a descriptor owes before it counts a copy, by thread and by ring."""
+"""What a holder of a descriptor owes before it counts a copy."""
 
 import errno
 import os
-from collections.abc import AsyncIterator
 from uuid import uuid4
 
 import pytest
 
 from core.errors import DriveFenced, DriveFull, NodeUnreachable, ShardMissing
 from core.malloc import page_aligned
-from core.ring import Ring
 from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from tests.support.disks import TestDisk
@@ -17,22 +15,6 @@ from tests.support.nodes import RunningNode, opened
 from tests.support.shard_stores import publish
 
 pytestmark = pytest.mark.cluster
-
-
-@pytest.fixture(params=["thread", "ring"])
-async def ring(request: pytest.FixtureRequest) -> AsyncIterator[Ring | None]:
-    """How durable writes go."""
-    made = Ring.open() if request.param == "ring" else None
-    if request.param == "ring" and made is None:
-        pytest.skip("this kernel or sandbox gives no io_uring")
-    yield made
-    if made is not None:
-        made.close()
-
-
-def step(ring: Ring | None) -> str:
-    """What a durable write in one call is called on the way it goes."""
-    return "write_durably" if ring is None else "write_durably_by"
 
 
 def called(disk: TestDisk) -> list[str]:
@@ -46,9 +28,9 @@ async def is_fenced(store: ShardStore) -> None:
 
 
 async def test_a_removed_pack_does_not_count_as_durable(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+    shared: RunningNode, name: ShardName
 ) -> None:
-    async with opened(shared, ring=ring) as store:
+    async with opened(shared) as store:
         file = await store.create(name, purpose="pack", header=b"head")
         (shared.paths[0] / name.path).unlink()
 
@@ -57,24 +39,24 @@ async def test_a_removed_pack_does_not_count_as_durable(
 
 
 async def test_what_is_appended_to_a_durable_file_is_written_durably_in_one_call(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+    shared: RunningNode, name: ShardName
 ) -> None:
-    if ring is None and not hasattr(os, "RWF_DSYNC"):
+    if not hasattr(os, "RWF_DSYNC"):
         pytest.skip("this Python writes durably in two calls: core.linux")
     disk = TestDisk()
-    async with opened(shared, 0, disk, ring) as store:
+    async with opened(shared, 0, disk) as store:
         file = await store.create(name, purpose="pack", header=b"head")
         await file.write(4, [bytearray(b"more")], sync=True)
         await file.write(8, [bytearray(b"and"), bytearray(b" more")], sync=True)
 
-        assert called(disk) == [step(ring)] * 2
+        assert called(disk) == ["write_durably"] * 2
         assert await (await store.open(name)).read(0, 16) == b"headmoreand more"
 
 
-async def test_what_a_ring_cannot_write_past_the_cache_a_thread_writes(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+async def test_unaligned_writes_fall_back_to_the_page_cache(
+    shared: RunningNode, name: ShardName
 ) -> None:
-    async with opened(shared, ring=ring) as store:
+    async with opened(shared) as store:
         file = await store.create(name, purpose="pack", header=b"head", uncached=True)
         await file.write(4, [bytearray(b"odd")], sync=True)
         await file.write(7, [b"read-only"], sync=True)
@@ -82,29 +64,16 @@ async def test_what_a_ring_cannot_write_past_the_cache_a_thread_writes(
         assert await (await store.open(name)).read(0, 16) == b"headoddread-only"
 
 
-async def test_what_goes_past_the_cache_needs_no_thread_until_it_is_synced(
-    shared: RunningNode, name: ShardName, ring: Ring | None
-) -> None:
-    disk, cell = TestDisk(), page_aligned(4096)
-    async with opened(shared, 0, disk, ring) as store:
-        file = await store.create(name, purpose="shard", header=bytes(4096), uncached=True)
-        await file.write(4096, [cell])
-        await file.publish()
-
-    assert called(disk) == ["write" if ring is None else "write_by", "fdatasync"]
-
-
 async def test_where_the_cache_cannot_be_passed_by_a_thread_writes(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+    shared: RunningNode, name: ShardName
 ) -> None:
-    """Cached writes by ring could wait for another drive's."""
 
     class Cached(TestDisk):
         def bypass_cache(self, fd: int) -> bool:
             return False
 
     disk = Cached()
-    async with opened(shared, 0, disk, ring) as store:
+    async with opened(shared, 0, disk) as store:
         file = await store.create(name, purpose="shard", header=bytes(4096), uncached=True)
         await file.write(4096, [page_aligned(4096)])
         await file.publish()
@@ -112,11 +81,9 @@ async def test_where_the_cache_cannot_be_passed_by_a_thread_writes(
     assert called(disk) == ["write", "fdatasync"]
 
 
-async def test_of_cached_writes_only_durable_ones_go_by_ring_and_a_sync_covers_what_was_not(
-    shared: RunningNode, name: ShardName, ring: Ring | None
-) -> None:
+async def test_a_sync_covers_earlier_unsynced_writes(shared: RunningNode, name: ShardName) -> None:
     disk = TestDisk()
-    async with opened(shared, 0, disk, ring) as store:
+    async with opened(shared, 0, disk) as store:
         file = await store.create(name, purpose="pack", header=b"head")
         await file.write(4, [bytearray(b"more")])
         await file.write(8, [bytearray(b"last")], sync=True)
@@ -153,13 +120,13 @@ async def test_a_failed_sync_fences_the_drive_at_its_node(
 
 
 async def test_a_failed_durable_write_fences_the_drive_at_its_node(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+    shared: RunningNode, name: ShardName
 ) -> None:
     disk = TestDisk()
-    drive = 6 if ring is None else 7
-    async with opened(shared, drive, disk, ring) as store, opened(shared, drive) as other:
+    drive = 6
+    async with opened(shared, drive, disk) as store, opened(shared, drive) as other:
         file = await store.create(name, purpose="pack", header=b"head")
-        disk.fail(step(ring), errno.EIO)
+        disk.fail("write_durably", errno.EIO)
         with pytest.raises(DriveFenced):
             await file.write(4, [bytearray(b"more")], sync=True)
         disk.faults.clear()
@@ -203,12 +170,12 @@ async def test_a_fsync_without_space_fences_the_drive(shared: RunningNode, name:
 
 
 async def test_a_durable_write_without_space_fences_nothing(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+    shared: RunningNode, name: ShardName
 ) -> None:
     disk = TestDisk()
-    async with opened(shared, 0, disk, ring) as store:
+    async with opened(shared, 0, disk) as store:
         file = await store.create(name, purpose="pack", header=b"head")
-        disk.fail(step(ring), errno.ENOSPC)
+        disk.fail("write_durably", errno.ENOSPC)
         with pytest.raises(DriveFull):
             await file.write(4, [bytearray(b"more")], sync=True)
         disk.faults.clear()
@@ -229,10 +196,10 @@ async def test_a_write_without_space_fences_nothing(shared: RunningNode, name: S
 
 
 async def test_a_fence_stops_every_other_writer_before_it_counts(
-    shared: RunningNode, name: ShardName, ring: Ring | None
+    shared: RunningNode, name: ShardName
 ) -> None:
-    drive = 4 if ring is None else 5
-    async with opened(shared, drive, ring=ring) as one, opened(shared, drive) as other:
+    drive = 4
+    async with opened(shared, drive) as one, opened(shared, drive) as other:
         file = await one.create(name, purpose="pack", header=b"head")
         await other.report_error(name, errno.EIO)
 
