@@ -14,7 +14,7 @@ import asyncio
 import select
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from time import monotonic
 from typing import Any
 
@@ -25,7 +25,7 @@ from psycopg.pq import ExecStatus, TransactionStatus
 from psycopg.types.json import set_json_dumps, set_json_loads
 
 from core.config import Database
-from core.conninfo import of_data_path
+from core.conninfo import of_data_path, reapply_options
 from core.errors import DatabaseUnavailable, SlowDown, UnknownOutcome
 from core.prepared import Prepared
 
@@ -40,6 +40,7 @@ _Work = Callable[["_Held"], Awaitable[list[Row]]]
 
 # A connection idle longer than this is looked at before it is used again.
 _TRUST_S = 1.0
+_CANCEL_S = 2.0
 _FATAL = ("57P01", "57P02", "57P03", "08")
 
 
@@ -131,6 +132,7 @@ class Lanes:
             raise DatabaseUnavailable() from lost.__cause__
         try:
             connection = held.connection
+            held.was_cut_short = False
             try:
                 await connection.execute("begin")
                 yield connection
@@ -146,6 +148,8 @@ class Lanes:
                 if _is_answer(why):
                     raise
                 raise UnknownOutcome() from why
+            if held.was_cut_short:
+                raise UnknownOutcome()
         finally:
             await lane.give_back(held)
 
@@ -171,8 +175,11 @@ class Lanes:
 
     async def _once(self, role: str, work: _Work, writes: bool) -> list[Row]:
         lane = self._lanes[role]
+        if role == MISC and not writes and lane.writers >= lane.size:
+            lane = self._lanes[LISTING]  # the writers may all be waiting for a standby
         held = await lane.take()
         held.was_cut_short = False
+        lane.writers += writes
         try:
             rows = await work(held)
             if writes and held.was_cut_short:
@@ -184,6 +191,9 @@ class Lanes:
             raise _ConnectionLost(is_stale=True, is_unsent=True) from why
         except TimeoutError as why:
             held.is_broken = True
+            # Closing the socket would leave the backend behind if it waits for a standby.
+            with suppress(psycopg.Error):
+                await held.connection.cancel_safe(timeout=_CANCEL_S)
             for each in self._lanes.values():
                 await each.drop_idle()  # they lead to the same host
             raise _ConnectionLost(is_stale=False, is_unsent=False) from why
@@ -196,6 +206,7 @@ class Lanes:
             held.is_broken = True
             raise
         finally:
+            lane.writers -= writes
             held.uses += 1
             await lane.give_back(held)
 
@@ -206,6 +217,14 @@ class Lanes:
             )
         except psycopg.OperationalError as why:
             raise _ConnectionLost(is_stale=False, is_unsent=True) from why
+        try:
+            async with asyncio.timeout(self._timeout_s):
+                await connection.execute(*reapply_options(connection.info.options), prepare=False)
+        except BaseException as why:
+            await _close(connection)
+            if isinstance(why, psycopg.OperationalError | TimeoutError):
+                raise _ConnectionLost(is_stale=False, is_unsent=True) from why
+            raise
         adapters: AdaptersMap = connection.adapters
         set_json_loads(orjson.loads, adapters)
         set_json_dumps(_dumps, adapters)
@@ -259,6 +278,8 @@ class _Lane:
 
     def __init__(self, connect: Callable[[], Any], size: int) -> None:
         self._connect = connect
+        self.size = size
+        self.writers = 0
         self._room = size
         self._idle: list[_Held] = []
         self._waiters: deque[asyncio.Future[None]] = deque()

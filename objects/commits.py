@@ -30,6 +30,7 @@ from core.errors import (
     FailpointRaised,
     InternalError,
     SlowDown,
+    StorageFull,
     StoreError,
     UnknownOutcome,
 )
@@ -281,6 +282,8 @@ def _refusal(why: psycopg.Error) -> StoreError:
     """The error of a row the database refused while it was alone."""
     if why.sqlstate in _TOO_LATE or why.sqlstate in _RIVALS:
         return SlowDown()
+    if isinstance(why, psycopg.errors.DiskFull):
+        return StorageFull("The metadata database is full.")
     if getattr(why.diag, "constraint_name", None) == "lock":
         return AccessDenied()
     refused = InternalError()

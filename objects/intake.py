@@ -12,6 +12,7 @@ temporary files; of a streamed one two pieces.
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import tempfile
 from concurrent.futures import Executor
@@ -23,8 +24,11 @@ from core import failpoints
 from core.errors import (
     IncompleteBody,
     MissingContentLength,
+    NotEnoughDrives,
+    QuorumNotMet,
     SegmentClosed,
     SlowDown,
+    StorageFull,
 )
 from core.streams import SMALL, Body, Whole
 from objects.digests import Hashing, verify_small
@@ -84,6 +88,18 @@ class Intake:
 
     async def take(self, body: Body, draft: Draft, *, policy: str, ack: str, name: UUID) -> Taken:
         """Receive a body and make it durable."""
+        try:
+            return await self._take(body, draft, policy, ack, name)
+        except (NotEnoughDrives, QuorumNotMet) as error:
+            if self.segments.is_full(policy, ack):
+                raise StorageFull() from error
+            raise
+        except OSError as error:
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+                raise StorageFull("The gateway's directory for temporary files is full.") from error
+            raise
+
+    async def _take(self, body: Body, draft: Draft, policy: str, ack: str, name: UUID) -> Taken:
         size = body.length
         if size is None:
             raise MissingContentLength()

@@ -7,12 +7,18 @@ what the server allows. Not here: settings by themselves (usable.py), checks of 
 
 from __future__ import annotations
 
+import logging
+
 import psycopg
-import redis
 from redis.exceptions import RedisError
 
+from core import conninfo
 from core.config import Config
 from core.errors import ConfigurationError
+from core.redis_url import RedisAddress
+from core.standbys import STANDBYS, Standbys
+
+log = logging.getLogger(__name__)
 
 # Without any of these an acknowledged commit may be gone after a power cut.
 DURABLE = ("fsync", "full_page_writes", "synchronous_commit")
@@ -23,6 +29,27 @@ _KNOWN = (
     "max_connections",
     "server_encoding",
     "server_version_num",
+)
+_SETTINGS = "SELECT name, setting FROM pg_settings WHERE name = ANY (%s)"
+_JOURNAL_FUNCTIONS = (
+    "pg_control_system",
+    "pg_current_snapshot",
+    "pg_current_wal_lsn",
+    "pg_current_xact_id",
+    "pg_snapshot_xmax",
+    "pg_snapshot_xmin",
+    "pg_walfile_name",
+)
+_STANDBY_FUNCTIONS = ("pg_logical_emit_message", "pg_terminate_backend")
+_DENIED = """
+    SELECT name FROM unnest(%s::text[]) AS name
+     WHERE NOT EXISTS (SELECT FROM pg_proc
+                        WHERE proname = name AND has_function_privilege(oid, 'EXECUTE'))
+"""
+_POOLED = (
+    "DATABASE_URL leads to a connection pooler that does not keep sessions, such as PgBouncer in"
+    " transaction mode: connect to PostgreSQL directly, or set pool_mode=session and"
+    " ignore_startup_parameters=options"
 )
 # Look-ups of configuration by the ORM, per gateway worker.
 ORM_CONNECTIONS = 2
@@ -57,12 +84,8 @@ def refuse_absent_redis(config: Config) -> None:
     """Raise `ConfigurationError` in one sentence when the given Redis does not answer."""
     timeout_s = config.database.connect_timeout_s
     try:
-        with redis.from_url(
-            config.redis.url, socket_connect_timeout=timeout_s, socket_timeout=timeout_s
-        ) as client:
+        with RedisAddress.parse(config.redis.url).client(timeout_s=timeout_s) as client:
             client.ping()
-    except ValueError as why:
-        raise ConfigurationError(f"REDIS_URL is none of Redis: {why}") from None
     except (RedisError, OSError) as why:
         raise ConfigurationError(f"Redis does not answer: {why}") from why
 
@@ -74,26 +97,56 @@ def refuse_unsafe_database(config: Config) -> None:
             f"there is no DATABASE_URL, and no store runs in {config.home} (`make run` starts one)"
         )
     try:
-        found = _server_settings(config)
-    except psycopg.ProgrammingError as why:
-        raise ConfigurationError(f"DATABASE_URL is none of PostgreSQL: {why}") from None
+        with _connect(config) as first, _connect(config) as second:
+            found = dict(first.execute(_SETTINGS, [[*DURABLE, *_KNOWN]]).fetchall())
+            standbys = Standbys(*first.execute(STANDBYS).fetchall()[0])
+            problems = _problems(found, connections_needed(config))
+            problems += _denied_functions(first, standbys)
+            if _share_backends(first, second):
+                problems.append(_POOLED)
+    except psycopg.errors.InsufficientPrivilege as why:
+        raise ConfigurationError(f"this PostgreSQL cannot be used: {why}") from why
     except psycopg.OperationalError as why:
+        if "unsupported startup parameter" in str(why):
+            raise ConfigurationError(f"this PostgreSQL cannot be used: {_POOLED}") from why
         raise ConfigurationError(
             f"the database does not answer: {str(why).strip().splitlines()[0]}"
         ) from why
-    problems = _problems(found, connections_needed(config))
     if problems:
         raise ConfigurationError("this PostgreSQL cannot be used: " + "; ".join(problems))
+    log.log(logging.WARNING if standbys.blocks_writes else logging.INFO, standbys.describe())
+    if found["synchronous_commit"] != "on":
+        log.warning(
+            "The server's synchronous_commit is %s; objstore commits with on",
+            found["synchronous_commit"],
+        )
 
 
-def _server_settings(config: Config) -> dict[str, str]:
-    names = [*DURABLE, *_KNOWN]
-    timeout_s = max(2, int(config.database.connect_timeout_s))
-    with psycopg.connect(config.database.url, connect_timeout=timeout_s) as connection:
-        rows = connection.execute(
-            "select name, setting from pg_settings where name = any(%s)", [names]
-        ).fetchall()
-    return dict(rows)
+def _connect(config: Config) -> conninfo.Connection:
+    """A connection that shows the server's own `synchronous_commit`.
+
+    It sends one harmless start-up option, so that a pooler that rejects options does it now.
+    """
+    return conninfo.connect(
+        config.database, "objstore start check", required={"jit": "off"}, autocommit=True
+    )
+
+
+def _share_backends(first: conninfo.Connection, second: conninfo.Connection) -> bool:
+    """Whether a pooler hands out backends per transaction instead of per connection."""
+    pids = [
+        {connection.execute("SELECT pg_backend_pid()").fetchone() for _ in range(3)}
+        for connection in (first, second)
+    ]
+    return pids[0] == pids[1] or any(len(seen) > 1 for seen in pids)
+
+
+def _denied_functions(connection: conninfo.Connection, standbys: Standbys) -> list[str]:
+    needed = [*_JOURNAL_FUNCTIONS, *(_STANDBY_FUNCTIONS if standbys.required else ())]
+    return [
+        f"this role may not call {name}(): GRANT EXECUTE on that function"
+        for (name,) in connection.execute(_DENIED, [needed]).fetchall()
+    ]
 
 
 def _problems(found: dict[str, str], needed: int) -> list[str]:

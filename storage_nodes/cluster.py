@@ -14,6 +14,9 @@ from django.db import connection
 
 from core import clock
 from core.config import config
+from core.standbys import STANDBYS, Standbys
+from jobs import statements
+from storage_nodes.capacity import is_full
 from storage_nodes.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.models import Drive, Node
 from storage_nodes.node.keyfile import load
@@ -28,11 +31,6 @@ _SEGMENTS = """
     SELECT state, count(*), coalesce(sum(size), 0)::bigint FROM segment
      GROUP BY state ORDER BY state
 """
-_STANDBYS = """
-    SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')
-"""
-# Others are told that there are standbys, but not of which kind.
-_SEES_STANDBYS = "SELECT pg_has_role('pg_read_all_stats', 'usage')::integer"
 
 
 def status() -> dict[str, Any]:
@@ -41,13 +39,19 @@ def status() -> dict[str, Any]:
     segment_size = config().coding.segment_size
     usable = [view for view in views if view.can_take(segment_size)]
     judged = [tolerance(usable, policy(name)) for name in _policies()]
-    standbys = _number(_STANDBYS)
+    standbys = Standbys(*statements.rows(STANDBYS)[0])
     drives = list(Drive.objects.select_related("node__zone").order_by("node__name", "path"))
     return {
         "cluster": str(load(config().nodes.key_file).cluster),
-        "tolerance": _promise(judged[0], standbys),
+        "tolerance": _promise(judged[0], standbys.confirmed),
         "policies": [asdict(one) for one in judged],
-        "metadata": {"synchronous_standbys": standbys, "reason": _metadata_reason(standbys)},
+        "metadata": {
+            "synchronous_standbys": standbys.confirmed,
+            "required_standbys": standbys.required,
+            "writes_blocked": standbys.blocks_writes,
+            "reason": standbys.describe(),
+        },
+        "full": is_full(views, policy(judged[0].policy).copies_fast, segment_size),
         "capacity": _capacity(views),
         "segments": _segments(),
         "observed": _observed(),
@@ -85,17 +89,6 @@ def _promise(judged: Tolerance, standbys: int) -> dict[str, Any]:
         "until_coded": judged.until_coded,
         "reason": judged.reason,
     }
-
-
-def _metadata_reason(standbys: int) -> str:
-    if standbys == 0 and not _number(_SEES_STANDBYS):
-        return (
-            "PostgreSQL does not tell this account of synchronous standbys: GRANT pg_read_all_stats"
-            " to it. Until then none is counted on."
-        )
-    if standbys == 0:
-        return "One PostgreSQL without a synchronous standby: the metadata depend on its disk."
-    return f"PostgreSQL commits to {standbys} synchronous standby(s) as well."
 
 
 def _policies() -> list[str]:
@@ -154,13 +147,6 @@ def _observed() -> dict[str, Any]:
     latest = max((node.last_seen for node in Node.objects.all() if node.last_seen), default=None)
     fresh = latest is not None and clock.now() - latest < timedelta(seconds=_STALE_AFTER_S)
     return {"last_seen": latest, "fresh": fresh}
-
-
-def _number(statement: str) -> int:
-    with connection.cursor() as cursor:
-        cursor.execute(statement)
-        (found,) = cursor.fetchone()
-    return int(found)
 
 
 def drive_by(text: str) -> Drive | None:

@@ -5,12 +5,15 @@ from typing import Any
 from core.wording import counted
 from jobs.command_output import table
 
+_FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
+
 
 def status_page(found: dict[str, Any]) -> str:
     """What is promised first, then what it rests on, then who keeps it."""
     lines = [
         f"Cluster {found['cluster']}",
         "",
+        *([_FULL] if found["full"] else []),
         *_stored(found["segments"]),
         *_promise(found),
         *_contents(found),
@@ -53,7 +56,9 @@ def _promise(found: dict[str, Any]) -> list[str]:
         f"Data written now ({promise['policy']}) survives the loss of {', '.join(losses[:-1])}",
         f"or {losses[-1]}.",
         promise["reason"],
-        f"Until they are coded, small objects survive the loss of {fresh}.",
+        f"Until they are coded, small objects survive the loss of {fresh}."
+        if promise["policy"].startswith("ec-")
+        else f"When a write is acknowledged, it survives the loss of {fresh}.",
         found["metadata"]["reason"],
     ]
 

@@ -14,7 +14,7 @@ from core.errors import QuorumNotMet, StoreError
 from storage_nodes.stores.base import ShardFile
 
 # Without a quorum after so long there will be none: a drive that neither works nor fails is broken.
-STALL_S = 60.0
+STALL_S = 20.0
 
 Step = Callable[[int, ShardFile], Awaitable[None]]
 

@@ -9,6 +9,7 @@ from typing import Protocol
 from uuid import UUID
 
 from core import clock
+from core.errors import DriveFull
 from storage_nodes.placement import Candidate
 from storage_nodes.stores.base import ShardStore
 
@@ -38,9 +39,21 @@ class Avoided:
     def __init__(self, for_s: float = AVOID_S) -> None:
         self._for_s = for_s
         self._until: dict[int, float] = {}
+        self._why: dict[int, str] = {}
 
-    def add(self, drive_id: int) -> None:
+    def add(self, drive_id: int, why: str = "") -> None:
+        """`why` is the text of the error, which starts with its code."""
         self._until[drive_id] = clock.monotonic() + self._for_s
+        self._why[drive_id] = why
+
+    def full(self) -> set[int]:
+        """The drives that failed for lack of space."""
+        now = clock.monotonic()
+        return {
+            drive_id
+            for drive_id, why in self._why.items()
+            if why.startswith(DriveFull.code) and self._until[drive_id] > now
+        }
 
     def filter(self, drives: Sequence[Candidate], wanted: int) -> Sequence[Candidate]:
         """The drives without those, unless that leaves fewer than are wanted."""

@@ -8,6 +8,7 @@ When the database does not answer, the last view stays: drives that fail say so 
 
 import asyncio
 import logging
+from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,9 +25,11 @@ from storage_nodes.node.keyfile import NodeKey, load
 from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from storage_nodes.stores.local import LocalShardStore
+from storage_nodes.stores.local_sockets import LocalSockets, NodeSocket
 
 log = logging.getLogger(__name__)
 _REFRESH_S = 1.0
+_PROBE_S = 3.0
 
 DRIVES = """
     SELECT d.id, d.uuid, d.state, d.weight, d.size_bytes, d.free_bytes, d.device,
@@ -93,6 +96,7 @@ class Inventory:
         disk = Disk(skip_fsync=config.proof.skip_fsync)
         self._routes = _Routes(config.nodes, key, disk, patience_s)
         self._key = key
+        self._probes: dict[int, asyncio.Task[bool]] = {}
         self._refreshing: asyncio.Task[None] | None = None
 
     @classmethod
@@ -137,12 +141,46 @@ class Inventory:
         self.drives = {row[0]: drive_view(row) for row in rows}
         self._healthy = [one for one in self.drives.values() if one.can_take(self._segment_size)]
         await self._routes.forget_all_but(self.drives)
+        await self._routes.probe(self.drives)
+
+    async def count_reachable(self, enough: int) -> int:
+        """How many writable drives answer this process now; stops counting at `enough`."""
+        # All at once, so that a hung drive hides no others; a few per node are sufficient.
+        per_node: Counter[UUID] = Counter()
+        probes = set()
+        for view in self.taking_writes():
+            per_node[view.node] += 1
+            if per_node[view.node] <= enough + 1:
+                probes.add(self._probe(view.id))
+        count = 0
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_PROBE_S):
+                while probes and count < enough:
+                    done, probes = await asyncio.wait(probes, return_when=asyncio.FIRST_COMPLETED)
+                    count += sum(probe.result() for probe in done)
+        return min(count, enough)
+
+    def _probe(self, drive_id: int) -> asyncio.Task[bool]:
+        """The drive's pending probe, or a new one: they must not pile up behind a hung drive."""
+        if drive_id not in self._probes:
+            task = self._probes[drive_id] = asyncio.create_task(self._answers(drive_id))
+            task.add_done_callback(lambda _: self._probes.pop(drive_id))
+        return self._probes[drive_id]
+
+    async def _answers(self, drive_id: int) -> bool:
+        try:
+            await self.store(drive_id).space()
+        except StoreError:
+            return False
+        return True
 
     async def close(self) -> None:
         if self._refreshing is not None:
             self._refreshing.cancel()
             with suppress(asyncio.CancelledError):
                 await self._refreshing
+        for probe in self._probes.values():
+            probe.cancel()
         await self._routes.close()
 
     async def _keep_fresh(self, every_s: float) -> None:
@@ -164,27 +202,32 @@ class _Routes:
         self._patience_s = patience_s
         self._host = this_host()
         self._nodes: dict[str, HttpNode] = {}
-        # Drive id -> what its store was made from, and the store.
-        self._stores: dict[int, tuple[object, ShardStore]] = {}
-        self._outdated: list[ShardStore] = []
+        self._sockets = LocalSockets(key.secret)
+        # By drive and route. Both routes to a drive stay open: files may be in use on either.
+        self._stores: dict[tuple[UUID, str], ShardStore] = {}
 
     def to(self, view: DriveView) -> ShardStore:
-        known = self._stores.get(view.id)
-        wanted = self._way(view)
-        if known is not None and known[0] == wanted:
-            return known[1]
-        if known is not None:
-            self._outdated.append(known[1])
-        store = self._make(view, wanted)
-        self._stores[view.id] = (wanted, store)
+        route = view.address
+        if view.socket and (view.node, view.socket) in self._sockets.reachable:
+            route = view.socket
+        store = self._stores.get((view.uuid, route))
+        if store is None:
+            store = self._stores[view.uuid, route] = self._make(view, route)
         return store
+
+    async def probe(self, drives: dict[int, DriveView]) -> None:
+        """Find out which nodes on this kernel can be reached through their sockets."""
+        candidates: dict[NodeSocket, list[UUID]] = {}
+        for view in drives.values():
+            if self._settings.descriptors and view.socket and view.host == self._host:
+                candidates.setdefault((view.node, view.socket), []).append(view.uuid)
+        await self._sockets.probe(candidates)
 
     async def forget_all_but(self, drives: dict[int, DriveView]) -> None:
         """Close what no drive needs any more."""
-        for drive_id in set(self._stores) - set(drives):
-            self._outdated.append(self._stores.pop(drive_id)[1])
-        while self._outdated:
-            await self._outdated.pop().close()
+        routes = {(one.uuid, to) for one in drives.values() for to in (one.address, one.socket)}
+        for store in [self._stores.pop(route) for route in self._stores.keys() - routes]:
+            await store.close()
         needed = {view.address for view in drives.values()}
         for address in set(self._nodes) - needed:
             await self._nodes.pop(address).close()
@@ -193,19 +236,12 @@ class _Routes:
         """For good."""
         await self.forget_all_but({})
 
-    def _way(self, view: DriveView) -> tuple[UUID, str | Path]:
-        """Which drive, and the socket or address that leads to it."""
-        if self._settings.descriptors and view.socket and view.host == self._host:
-            return view.uuid, Path(view.socket)
-        return view.uuid, view.address
-
-    def _make(self, view: DriveView, way: tuple[UUID, str | Path]) -> ShardStore:
+    def _make(self, view: DriveView, leads: str) -> ShardStore:
         timeout_s = self._settings.request_timeout_s
-        _, leads = way
-        if isinstance(leads, Path):
+        if leads == view.socket:
             return LocalShardStore(
                 view.uuid,
-                socket=leads,
+                socket=Path(leads),
                 secret=self._secret,
                 timeout_s=timeout_s,
                 disk=self._disk,

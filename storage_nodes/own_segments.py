@@ -281,4 +281,4 @@ class OwnSegments:
 
     def _bad_drive(self, drive_id: int, why: str) -> None:
         log.warning("drive %s takes no large bodies for now: %s", drive_id, why)
-        self._avoided.add(drive_id)
+        self._avoided.add(drive_id, why)

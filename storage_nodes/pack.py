@@ -38,7 +38,7 @@ GROUP_RECORDS = 256
 # is closed for its lag.
 BACKLOG_BYTES = 16 << 20
 # A copy that has not answered for so long, quorum or not, will not: others take the appends.
-STALL_S = 30.0
+STALL_S = 12.0
 # How long a drive may take to end what it is doing when its copy is closed.
 CLOSE_S = 5.0
 

@@ -288,7 +288,7 @@ class Packs:
 
     def _bad_drive(self, drive_id: int, why: str) -> None:
         log.warning("drive %s takes no appends for now: %s", drive_id, why)
-        self._avoided.add(drive_id)
+        self._avoided.add(drive_id, why)
 
     def _seal_soon(self, pack: Pack) -> None:
         for lane in self._lanes.values():

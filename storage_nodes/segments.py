@@ -21,6 +21,7 @@ from core.errors import InvalidArgument
 from core.malloc import keep_freed_buffers
 from core.names import new_id
 from storage_nodes.batches import SMALLEST, Batches
+from storage_nodes.capacity import is_full
 from storage_nodes.damage import Damage
 from storage_nodes.fleet import Avoided, Fleet
 from storage_nodes.inventory import Inventory
@@ -28,7 +29,7 @@ from storage_nodes.located import Located, Stored
 from storage_nodes.own_segments import OwnSegments
 from storage_nodes.pack import Later
 from storage_nodes.packs import Packs, Payload
-from storage_nodes.policy import Ack
+from storage_nodes.policy import Ack, policy
 from storage_nodes.race import Pace
 from storage_nodes.reader import Reader
 from storage_nodes.segment_rows import SegmentRows
@@ -59,7 +60,9 @@ class Segments:
         self.damage = Damage(rows)
         self.shards = ShardReads(fleet)
         self.reader = Reader(self.shards, rows, self.damage, Pace())
-        avoided = Avoided()
+        avoided = self._avoided = Avoided()
+        self._segment_size = config.coding.segment_size
+        self._inventory: Inventory | None = None
         self._threads = ThreadPoolExecutor(_THREADS, "segments")
         self._lease_s = config.packing.lease_s
         self._inline_from = config.coding.inline_from
@@ -89,6 +92,7 @@ class Segments:
         )
         segments = cls(rows, inventory, config)
         segments._closers = [inventory, leases]
+        segments._inventory = inventory
         segments.start()
         return segments
 
@@ -110,6 +114,20 @@ class Segments:
             if size >= self._gather_from:
                 return await self._batches.append(policy_name, _ack(ack), version_id, payload, size)
         return await self._packs.append(policy_name, _ack(ack), version_id, payload)
+
+    def is_full(self, policy_name: str, ack: str) -> bool:
+        """Whether lack of space explains a write that found too few drives."""
+        if self._inventory is None:
+            return False
+        copies = policy(policy_name).acknowledged_copies(_ack(ack))
+        drives = self._inventory.drives.values()
+        return is_full(drives, copies, self._segment_size, self._avoided.full())
+
+    async def count_reachable(self, enough: int) -> int:
+        """How many writable drives answer this process now; stops counting at `enough`."""
+        if self._inventory is None:
+            return min(enough, len(self.fleet.healthy()))
+        return await self._inventory.count_reachable(enough)
 
     def refused(self, segment_id: UUID) -> None:
         """A commit of appended bytes was refused: append no more to this segment."""

@@ -103,6 +103,8 @@ def _reason(
         copies = min(now.width, count)
         kept = f"{copies} {'copy' if copies == 1 else 'copies'}"
         return f"{few}: new data is kept as {kept} until there are more."
+    if now.width == 1:
+        return "There is no redundancy: losing a drive loses the data on it."
     if disks == 1:
         return (
             f"All {count} drives share one physical disk: the loss of drives as directories is"

@@ -15,8 +15,8 @@ from uuid import UUID, uuid4
 import psycopg
 from django.db import connection, transaction
 
+from core import conninfo
 from core.config import config
-from core.conninfo import PRIMARY
 from jobs import statements
 from storage_nodes.journal_format import Place
 
@@ -43,7 +43,7 @@ _CHANGES = 500
 # Deleted in some 50 ms: the journal does not wait, nor does anybody else.
 _STRAYS = 10_000
 # Between two fetches lie writes to drives. Holding no transaction id, it holds up nobody.
-PATIENCE = "-c idle_in_transaction_session_timeout=600000"
+PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
 
 STATE = """
 SELECT lineage, origin, origin = journal_origin(), number, xid::text, id, snapshot,
@@ -257,11 +257,8 @@ class Snapshot:
     """All rows of all tables as of one moment, on a connection of its own."""
 
     def __init__(self) -> None:
-        self._connection = psycopg.connect(
-            config().database.url,
-            application_name="objstore journal",
-            options=PATIENCE,
-            target_session_attrs=PRIMARY,
+        self._connection = conninfo.connect(
+            config().database, "objstore journal", required=PATIENCE
         )
         self._connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         self._connection.read_only = True

@@ -7,12 +7,14 @@ Here: the order of things, in one transaction: all or nothing. Not here: the ste
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import psycopg
 
+from core import conninfo
 from core.clock import monotonic
 from core.config import config
 from core.errors import ConfigurationError, StoreError
@@ -59,7 +61,7 @@ def rebuild(
         )
     if made := keep_cluster(config().nodes.key_file, report.cluster):
         report.notes.append(made)
-    with psycopg.connect(url, application_name="objstore rebuild") as connection:
+    with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
         _fill(connection, told, found, report)
         if without_keys:
             connection.execute("DELETE FROM access_key")
@@ -78,7 +80,6 @@ def _fill(
     # Large sorts and index builds; this connection alone.
     connection.execute("SET LOCAL work_mem = '128MB'")
     connection.execute("SET LOCAL temp_buffers = '64MB'")
-    connection.execute("SET LOCAL synchronous_commit = on")
     tables.refuse_unless_empty(connection)
     tables.fill(connection, told, report)
     directories.survey(found)

@@ -58,7 +58,7 @@ def test_a_database_that_does_not_answer_is_one_sentence(database: str) -> None:
 def test_a_redis_that_does_not_answer_is_one_sentence(redis_url: str) -> None:
     refuse_absent_redis(replace(config(), redis=replace(config().redis, url=redis_url)))
 
-    for url, says in {"redis://:secret@127.0.0.1:1/0": "does not answer", "x": "none of"}.items():
+    for url, says in {"redis://:secret@127.0.0.1:1/0": "does not answer", "x": "REDIS_URL"}.items():
         with pytest.raises(ConfigurationError, match=says) as caught:
             refuse_absent_redis(replace(config(), redis=replace(config().redis, url=url)))
         assert "secret" not in str(caught.value)

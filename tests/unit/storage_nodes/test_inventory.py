@@ -147,3 +147,24 @@ async def test_changes_are_seen_without_being_told(node: RunningNode, rows: Rows
             return {drive.weight for drive in found.drives.values()}
 
         await eventually(weights, {7.0})
+
+
+@pytest.mark.parametrize("socket", ["missing", "of another node"])
+async def test_a_node_in_another_container_is_reached_by_http(node, rows, socket):
+    with running_node() as neighbour:
+        async with inventory(node, rows) as found:
+            path = "/nonexistent/node.sock" if socket == "missing" else str(neighbour.socket)
+            rows.execute("update node set socket = %s", [path])
+            await found.refresh()
+
+            assert [await roundtrip(found.store(one)) for one in found.drives] == [b"bytes"] * 2
+            assert await found.count_reachable(2) == 2
+
+
+async def test_drives_that_this_process_cannot_reach_are_not_counted(node, rows):
+    with running_node() as stranger:
+        async with inventory(node, rows, descriptors=False) as found:
+            rows.execute("update node set address = %s", [stranger.address])
+            await found.refresh()
+
+            assert await found.count_reachable(2) == 0
