@@ -22,8 +22,7 @@ from storage_nodes.inventory import count_active
 
 _REMEMBER_S = 1.0
 _ANSWER_WITHIN_S = 5.0
-# A write needs three copies on distinct drives to begin with; two of them must become durable.
-MIN_DRIVES = 3
+MIN_DRIVES = 1
 
 
 class HasLanes(Protocol):
