@@ -1,4 +1,4 @@
-"""Checksums and ETags: the five of S3, MD5, and what combines them.
+"""Checksums and ETags: the algorithms of S3, and what combines them.
 
 Here: computing, parsing, combining, composing. Not here: where the bytes run, or in which thread:
 the caller of `update` decides (MD5 and SHA release the GIL above 2 KiB; the CRCs take microseconds
@@ -12,16 +12,28 @@ import binascii
 import hashlib
 import zlib
 from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Protocol
 
 import crc32c as _crc32c
+import xxhash
 from awscrt import checksums as _crt
 
 from core.errors import InvalidRequest
 
 # Name -> digest length in bytes, in the order S3 lists them.
-ALGORITHMS = {"CRC32": 4, "CRC32C": 4, "CRC64NVME": 8, "SHA1": 20, "SHA256": 32}
+ALGORITHMS = {
+    "CRC32": 4,
+    "CRC32C": 4,
+    "CRC64NVME": 8,
+    "SHA1": 20,
+    "SHA256": 32,
+    "SHA512": 64,
+    "MD5": 16,
+    "XXHASH64": 8,
+    "XXHASH3": 8,
+    "XXHASH128": 16,
+}
 CRCS = frozenset({"CRC32", "CRC32C", "CRC64NVME"})
 DEFAULT = "CRC64NVME"
 HEADER_PREFIX = "x-amz-checksum-"
@@ -67,19 +79,24 @@ _CRC_STEPS: dict[str, tuple[Callable[[Buffer, int], int], int]] = {
     "CRC32C": (crc32c, 4),
     "CRC64NVME": (crc64nvme, 8),
 }
+_HASHES: dict[str, Callable[[], Hasher]] = {
+    "SHA1": partial(hashlib.sha1, usedforsecurity=False),
+    "SHA256": hashlib.sha256,
+    "SHA512": hashlib.sha512,
+    "MD5": partial(hashlib.md5, usedforsecurity=False),
+    "XXHASH64": xxhash.xxh64,
+    "XXHASH3": xxhash.xxh3_64,
+    "XXHASH128": xxhash.xxh3_128,
+}
 
 
 def hasher(algorithm: str) -> Hasher:
-    """A fresh hasher for one of the five, or 'MD5'."""
+    """A fresh hasher for one of `ALGORITHMS`."""
     if algorithm in _CRC_STEPS:
         step, width = _CRC_STEPS[algorithm]
         return _Crc(step, width)
-    if algorithm == "SHA256":
-        return hashlib.sha256()
-    if algorithm == "SHA1":
-        return hashlib.sha1(usedforsecurity=False)
-    if algorithm == "MD5":
-        return hashlib.md5(usedforsecurity=False)
+    if algorithm in _HASHES:
+        return _HASHES[algorithm]()
     raise InvalidRequest(f"Checksum algorithm {algorithm} is not supported.")
 
 
@@ -126,7 +143,7 @@ def default_type(algorithm: str) -> str:
 def is_type_allowed(algorithm: str, kind: str) -> bool:
     if algorithm == "CRC64NVME":
         return kind == "FULL_OBJECT"
-    if algorithm in ("SHA1", "SHA256"):
+    if algorithm not in CRCS:
         return kind == "COMPOSITE"
     return kind in ("COMPOSITE", "FULL_OBJECT")
 

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 
 class ChecksumClaim(Protocol):
-    """One of the five checksums: its value, or None when it comes in the trailer."""
+    """One of the S3 checksums: its value, or None when it comes in the trailer."""
 
     @property
     def algorithm(self) -> str: ...

@@ -12,6 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from uuid import UUID
 
+from core.checksums import ALGORITHMS
 from core.database import LISTING
 from objects import wire
 from objects.found import BucketView
@@ -139,7 +140,7 @@ async def list_versions(
 # `algorithm/type` as the listing's SQL gives it; thousands of rows share these few mappings.
 _CHECKSUMS: dict[str | None, dict[str, str]] = {
     f"{algorithm}/{kind}": {"algorithm": algorithm, "type": kind, "value": ""}
-    for algorithm in ("CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256")
+    for algorithm in ALGORITHMS
     for kind in ("FULL_OBJECT", "COMPOSITE")
 }
 

@@ -61,7 +61,7 @@ def unparsed(exchange: Exchange) -> int:
     for name, value in exchange.scope["headers"]:
         if name == b"content-length":
             # Zeros in front are allowed, and int() takes only so many digits.
-            left = int(value.lstrip(b"0") or b"0") - exchange.taken
+            left = int(value.strip().lstrip(b"0") or b"0") - exchange.taken
             return left if left >= _LONG_BYTES else 0
     return 0
 

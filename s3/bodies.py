@@ -1,6 +1,6 @@
 """What a request claims about its body, and reading the small bodies that are documents.
 
-Here: Content-MD5, the five checksums as headers or trailer, whole XML bodies checked against both.
+Here: Content-MD5, the S3 checksums as headers or trailer, whole XML bodies checked against both.
 Not here: payload hash, framing and trailers (the body itself has verified them when it ends);
 object payloads (the verbs check their claims while the bytes stream).
 """
@@ -31,7 +31,7 @@ _NOT_VALUES = frozenset(("x-amz-checksum-mode", "x-amz-checksum-type", "x-amz-ch
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ChecksumClaim:
-    """One of the five checksums: its value, or None when it comes in the trailer."""
+    """One of the S3 checksums: its value, or None when it comes in the trailer."""
 
     algorithm: str
     value: str | None
@@ -95,7 +95,7 @@ async def read_whole(call: Call) -> bytes:
     try:
         body = await read_all(call.body, xml.MAX_BYTES)
     except EntityTooLarge as error:
-        raise MalformedXML() from error
+        raise MalformedXML(xml.TOO_LARGE) from error
     if md5 is not None:
         found = checksums.digest("MD5", body)
         if found != md5:

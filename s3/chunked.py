@@ -100,7 +100,7 @@ class Decoder:
     def finish(self) -> None:
         """There are no more bytes: was that the proper end?"""
         if self._state == _TRAILER and not self._kept:
-            self._end_trailer()  # some clients leave out the very last line break
+            self._end_trailer()  # only now: clients put blank lines anywhere in it, or none
         if self._state != _OVER:
             raise IncompleteBody()
 
@@ -111,9 +111,11 @@ class Decoder:
             return None
         if stop > at and piece[stop - 1] == _CR:
             return piece[at : stop - 1], stop + 1
+        if self._state == _TRAILER and stop == at:
+            return b"", stop + 1
         # minio-go ends the lines of its trailer in LF CR LF.
         after = piece[stop + 1 : stop + 3]
-        if self._state != _TRAILER or stop == at or not b"\r\n".startswith(after):
+        if self._state != _TRAILER or not b"\r\n".startswith(after):
             raise IncompleteBody("A line of the chunked body does not end in CR LF.")
         return (piece[at:stop], stop + 3) if len(after) == 2 else None
 
@@ -132,12 +134,9 @@ class Decoder:
         if self._state == _LINE:
             self._begin_chunk(line)
         elif self._state == _TRAILER:
-            if line:
-                self._lines.append(line)
-                if len(self._lines) > _MAX_TRAILER_LINES:
-                    raise MalformedTrailerError()
-            else:
-                self._end_trailer()
+            self._lines.append(line)
+            if len(self._lines) > _MAX_TRAILER_LINES:
+                raise MalformedTrailerError(f"The trailer has over {_MAX_TRAILER_LINES} lines.")
         elif line:  # after data, or after the zero chunk: nothing but a line break
             raise IncompleteBody()
         elif self._state == _DATA_END:
@@ -196,7 +195,7 @@ class Decoder:
 
     def _end_trailer(self) -> None:
         found: dict[str, str] = {}
-        for line in self._lines:
+        for line in filter(bytes.strip, self._lines):
             name, colon, value = line.decode("latin-1").partition(":")
             if not colon:
                 raise MalformedTrailerError()

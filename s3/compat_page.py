@@ -10,18 +10,65 @@ HEAD = """# S3 compatibility
 Generated from `s3/operations.py` by `python manage.py s3_compatibility`; do not edit.
 
 Every operation of S3 has a row. *Served* means it does what S3 documents; the others say what a
-client is told instead. A subresource that is in no row is `501 NotImplemented`; one that is, asked
-by another method, is `405 MethodNotAllowed` with `Allow`.
+client is told instead. A subresource on the wrong kind of resource is `501 NotImplemented`; one
+asked by another method is `405 MethodNotAllowed` with `Allow`.
 """
-CHOICES = """## Where S3 leaves a choice
+CHOICES = """## Signatures
+
+Signature Versions 4 and 2 are accepted, in the header and in presigned URLs, in path and
+virtual-host style. `OBJSTORE_S3_SIGNATURE_V2=false` turns V2 off (`400 InvalidRequest`).
+
+- V2 signs neither the body nor parameters such as `prefix`: the holder of a presigned V2 listing
+  can list the whole bucket. A V2 URL has no maximum lifetime; a V4 URL lasts at most seven days.
+- A V2 URL must sign the subresource that selects its operation. boto3 leaves out newer ones
+  (`?ownershipControls`, `?encryption`): presign these with V4. S3 Control needs V4.
+- `x-amz-content-sha256` need not be listed in `SignedHeaders`.
+- The answer to a request signed for another region carries `x-amz-bucket-region`.
+
+These query parameters of a presigned URL act as headers:
+
+| Version | Parameters |
+|---|---|
+| 2 and 4 | `x-amz-*`, `Content-MD5` |
+| 2 | `Content-Type` |
+| 4 | `Cache-Control`, `Content-Disposition`, `Content-Encoding`, `Content-Language` |
+| 4 | `If-Match`, `If-None-Match` |
+
+The exception is an `x-amz-checksum-*` of the empty body, which aws-sdk-js adds to every upload
+URL. It is not compared with the upload.
+
+## Checksums
+
+| Algorithm | Checksum type of a multipart object |
+|---|---|
+| CRC64NVME (the default) | `FULL_OBJECT` |
+| CRC32, CRC32C | `COMPOSITE` or `FULL_OBJECT` |
+| SHA1, SHA256, SHA512, MD5, XXHASH64, XXHASH3, XXHASH128 | `COMPOSITE` |
+
+## Paging
+
+Every listing continues from its marker's position, even if that entry has been deleted.
+
+- The exact position of a deleted version or an aborted upload is kept for at least seven days.
+  After that, or after a database rebuild, the creation time in its id places it, and a deleted
+  `null` version counts as the key's oldest.
+- While versioning is suspended, a write moves the `null` version to the front. A page that ends on
+  a noncurrent `null` version then has an opaque `NextVersionIdMarker`.
+
+## XML request limits
+
+A body may have 8 MiB, 100,000 elements and ten levels; DeleteObjects takes 1,000 keys and
+CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names the cause and limit.
+
+## Where S3 leaves a choice
 
 - Creating one's own bucket again is 200 and changes nothing; `409 BucketAlreadyOwnedByYou` when the
   request carries another ACL or ownership than the bucket has.
-- A query name S3 does not know is `501 NotImplemented`, whatever its value, so that a request never
-  does something else than it says. Names beginning with `x-` choose nothing; of a presigned URL's,
-  `x-amz-meta-*`, `x-amz-acl`, `x-amz-storage-class` and `x-amz-website-redirect-location` count as
-  headers, which is where aws-sdk-js puts them.
-- What cannot mean any operation (an unknown name, names that exclude each other, a method the
+- Query parameters that S3 does not know are ignored.
+- Header values are trimmed, and an empty optional header counts as absent. Empty user metadata is
+  stored. An empty `Content-MD5`, `x-amz-copy-source`, `x-amz-date` or `x-amz-content-sha256` is
+  refused.
+- What cannot mean any operation (subresources that exclude each other, a method the
   resource has not) is told before it is asked who sent it.
 - No bucket may be called `health` or `ready`: an unsigned GET there asks how the gateway is.
 - A host `NAME.domain` whose name no bucket may have is `400 InvalidBucketName`.
@@ -45,7 +92,8 @@ CHOICES = """## Where S3 leaves a choice
   that are no UTF-8 are `400 InvalidURI`. Not so in a request sent before an earlier one of its
   connection was answered (`400 BadRequest`), in one that begins with a whole URL, or in a host.
 - The body of an operation that takes none is ignored. Up to 64 KiB of it must have the hash that
-  was signed for it (`400 XAmzContentSHA256Mismatch`); a larger one is not looked at.
+  was signed for it (`400 XAmzContentSHA256Mismatch`); a larger one is not looked at, nor is that
+  of a GET or HEAD.
 - The end of a range may have any number of digits: what is beyond the object ends with it.
 - An empty continuation token is none. `X-Amz-Expires` out of its bounds is 403.
 - In `x-amz-copy-source` a bare `+` is a space; in a path it is a plus sign.

@@ -17,6 +17,7 @@ from http import HTTPStatus
 from typing import Any, Protocol
 
 from core.streams import next_of
+from s3.header_names import WIRE_SPELLING
 
 log = logging.getLogger("s3.exchange")
 
@@ -42,7 +43,7 @@ _STATUS_LINES = {
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 _COLON = b": "
 _CLOSE = (b"connection", b"close")
-_LENGTH = b"\r\ncontent-length: "
+_LENGTH = b"\r\nContent-Length: "
 _BODILESS = frozenset({204, 304})
 
 
@@ -179,7 +180,7 @@ class Exchange:
     def _is_expected(self) -> bool:
         """Whether the client waits for `100 Continue` before it sends a body."""
         headers: Headers = self.scope["headers"]
-        return any(n == b"expect" and v.lower() == b"100-continue" for n, v in headers)
+        return any(n == b"expect" and v.strip().lower() == b"100-continue" for n, v in headers)
 
     def _apart(self, head: bytes, body: bytes) -> bytes:
         self._connection.transport.write(head)
@@ -187,16 +188,17 @@ class Exchange:
 
     def _formatted(self, status: int, headers: Headers) -> bytes:
         first = _STATUS_LINES.get(status) or b"HTTP/1.1 %d " % status
-        head = b"\r\n".join([first, *map(_COLON.join, headers)])
+        lines = [WIRE_SPELLING.get(name, name) + _COLON + value for name, value in headers]
+        head = b"\r\n".join([first, *lines])
         if _CLOSE in headers:
             self.keeps_alive = False
         elif not self.keeps_alive or not self.is_whole or self._connection.is_stopping:
             # What is left of the body would be taken for the next request.
-            head += b"\r\nconnection: close"
+            head += b"\r\nConnection: close"
         if head.find(_LENGTH) < 0 and self._has_body(status):
             self._is_chunked = self.scope["http_version"] == "1.1"
             if self._is_chunked:
-                head += b"\r\ntransfer-encoding: chunked"
+                head += b"\r\nTransfer-Encoding: chunked"
             else:
                 self.keeps_alive = False  # the connection's end is the body's
         return head + b"\r\n\r\n"

@@ -68,8 +68,11 @@ class Framing:
     async def payload(self, call: Call, incoming: Incoming | None, kind: str) -> Body:
         """The body a handler reads. `kind` is what the operation expects: none, xml or payload.
 
-        One that nobody reads must still be the one that was signed: see `unwanted`.
+        One that nobody reads must still be the one that was signed: see `unwanted`. As in S3,
+        that does not apply to GET and HEAD.
         """
+        if call.method in ("GET", "HEAD"):
+            return incoming or EMPTY
         mode = call.headers.get("x-amz-content-sha256", "")
         if mode in _STREAMING:
             return await self._framed(call, incoming, kind, mode)

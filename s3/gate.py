@@ -15,7 +15,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Protocol
 
-from core import clock, metrics, sigv4, sigv4_claim
+from core import clock, metrics, sigv2, sigv4, sigv4_claim
 from core.checksums import EMPTY_SHA256
 from core.config import S3
 from core.errors import (
@@ -31,8 +31,9 @@ from core.errors import (
     StoreError,
 )
 from objects.found import Found, Question
-from s3 import hoisted
+from s3 import hoisted, signature_v2
 from s3.judgement import Recheck, check_standing, judge, may_begin_again
+from s3.target import Hosts
 from s3.wire import Call
 from tenants.principal import Caller
 
@@ -43,6 +44,8 @@ _NOT_TWICE = frozenset(
     {"authorization", "x-amz-date", "x-amz-content-sha256", "x-amz-security-token"}
 )
 _HASH = "x-amz-content-sha256"
+
+Claim = sigv2.Claim | sigv4_claim.Claim
 
 
 class Looks(Protocol):
@@ -74,6 +77,8 @@ class Gate:
     def __init__(self, settings: S3) -> None:
         self._region = settings.region
         self._max_skew_s = settings.max_skew_s
+        self._accepts_v2 = settings.signature_v2
+        self._hosts = Hosts(settings.domains)
 
     async def admit(self, call: Call, store: Looks, repeated: frozenset[str]) -> None:
         """Fill in `found`, `caller`, `signature` and `payload_sha256`, or raise what refuses the
@@ -112,22 +117,19 @@ class Gate:
         call.found = found
         if malformed is not None:
             raise malformed
-        if claim is not None and claim.is_query:
-            hoisted.restore(call)
         if call.method not in _READS:
             found.check = Recheck(operation, call)
 
-    def _claim(self, call: Call, repeated: frozenset[str]) -> tuple[sigv4_claim.Claim | None, str]:
+    def _claim(self, call: Call, repeated: frozenset[str]) -> tuple[Claim | None, str]:
         """Who says they signed this, checked for form and clock; None when nobody does."""
         headers, query = call.headers, call.query
         authorization = headers.get("authorization", "")
         in_query = bool(query) and any(name in query for name in sigv4_claim.QUERY_FIELDS)
         is_older = bool(query) and "AWSAccessKeyId" in query  # Signature Version 2, in a URL
-        if not authorization and not in_query:
-            if is_older:
-                raise _unsupported()
+        mechanisms = bool(authorization) + in_query + is_older
+        if not mechanisms:
             return None, ""
-        if is_older or (authorization and in_query):
+        if mechanisms > 1:
             raise InvalidArgument(
                 "Only one auth mechanism allowed; only the X-Amz-Algorithm query parameter, "
                 "Signature query string parameter or the Authorization header should be specified",
@@ -136,34 +138,50 @@ class Gate:
             )
         if repeated and (twice := sorted(repeated & _NOT_TWICE)):
             raise InvalidArgument(f"{twice[0]} is given more than once.", argument_name=twice[0])
-        if "x-amz-security-token" in headers or (query and "X-Amz-Security-Token" in query):
+        if "x-amz-security-token" in headers or (query and query.get("X-Amz-Security-Token")):
             raise InvalidToken()
         if in_query:
             return self._from_query(call)
-        return self._from_header(call, authorization)
+        if authorization.startswith(sigv4_claim.ALGORITHM):
+            return self._from_header(call, authorization)
+        if is_older or authorization.startswith(sigv2.SCHEME):
+            return self._from_v2(call, authorization)
+        raise _unsupported()
+
+    def _from_v2(self, call: Call, authorization: str) -> tuple[sigv2.Claim, str]:
+        # S3 Control has no V2, which would leave its parameters unsigned.
+        if not self._accepts_v2 or call.operation.level == "control":
+            raise _unsupported()
+        if authorization:
+            claim = sigv2.parse_authorization(authorization)
+        else:
+            claim = sigv2.parse_query(call.query)
+        if claim.expires is None:
+            given, _, signed_at = _request_time(call)
+            self._check_skew(given, signed_at)
+        elif (now := clock.timestamp()) > int(claim.expires):
+            raise AccessDenied(
+                "Request has expired", expires=_iso(int(claim.expires)), server_time=_iso(now)
+            )
+        payload_hash = self._payload_hash(call, required=False)
+        if payload_hash in (sigv4.STREAMING, sigv4.STREAMING_TRAILER):
+            raise InvalidRequest("A body with signed chunks needs AWS4-HMAC-SHA256.")
+        return claim, payload_hash
 
     def _from_header(self, call: Call, authorization: str) -> tuple[sigv4_claim.Claim, str]:
-        if not authorization.startswith(sigv4_claim.ALGORITHM):
-            raise _refused_scheme(authorization)
         claim = sigv4_claim.parse_authorization(authorization)
-        headers = call.headers
-        given = headers.get("x-amz-date")
-        if given is None:
-            given = headers.get("date", "")
-        stamp = given
-        signed_at = sigv4_claim.parse_timestamp(given)
-        if signed_at is None:
-            stamp = sigv4_claim.timestamp_of_date(given) or ""
-            signed_at = sigv4_claim.parse_timestamp(stamp)
-        if signed_at is None:
-            raise AccessDenied("AWS authentication requires a valid Date or x-amz-date header")
-        claim.timestamp = stamp
+        given, claim.timestamp, signed_at = _request_time(call)
         self._check_scope(claim, AuthorizationHeaderMalformed)
-        if claim.day != stamp[:8]:
+        if claim.day != claim.timestamp[:8]:
             raise AuthorizationHeaderMalformed(
                 f"Invalid credential date {claim.day!r}; it is not that of x-amz-date.",
                 region=self._region,
             )
+        self._check_skew(given, signed_at)
+        _check_signed_headers(call, claim)
+        return claim, self._payload_hash(call, required=True)
+
+    def _check_skew(self, given: str, signed_at: int) -> None:
         now = clock.timestamp()
         if not -self._max_skew_s <= now - signed_at <= self._max_skew_s:
             raise RequestTimeTooSkewed(
@@ -171,8 +189,6 @@ class Gate:
                 server_time=_iso(now),
                 max_allowed_skew_milliseconds=self._max_skew_s * 1000,
             )
-        _check_signed_headers(call, claim)
-        return claim, self._payload_hash(call, required=True)
 
     def _from_query(self, call: Call) -> tuple[sigv4_claim.Claim, str]:
         claim = sigv4_claim.parse_query(call.query)
@@ -193,13 +209,19 @@ class Gate:
                 server_time=_iso(now),
             )
         _check_signed_headers(call, claim)
-        return claim, self._payload_hash(call, required=False)
+        payload_hash = self._payload_hash(call, required=False)
+        in_url = call.query.get("X-Amz-Content-Sha256", sigv4.UNSIGNED)
+        if in_url == sigv4.UNSIGNED and _HASH not in claim.signed_headers.split(";"):
+            # The URL allows any body. A hash that the uploader adds is compared with the body only.
+            return claim, in_url
+        return claim, payload_hash
 
     def _check_scope(self, claim: sigv4_claim.Claim, error: type[StoreError]) -> None:
         if claim.region != self._region:
             raise error(
                 f"The authorization is malformed; the region '{claim.region}' is wrong; "
                 f"expecting '{self._region}'",
+                headers=(("x-amz-bucket-region", self._region),),
                 region=self._region,
             )
         if claim.service != "s3":
@@ -233,7 +255,7 @@ class Gate:
         return given
 
     def _admits(
-        self, call: Call, claim: sigv4_claim.Claim | None, payload_hash: str, remembered: Found
+        self, call: Call, claim: Claim | None, payload_hash: str, remembered: Found
     ) -> bool:
         """Whether the call is admitted upon what is remembered; a refusal wants to be fresh."""
         assert claim is not None
@@ -247,7 +269,7 @@ class Gate:
         return True
 
     def _authenticate(
-        self, call: Call, claim: sigv4_claim.Claim, payload_hash: str, caller: Caller | None
+        self, call: Call, claim: Claim, payload_hash: str, caller: Caller | None
     ) -> None:
         try:
             self._verify(call, claim, payload_hash, caller)
@@ -256,45 +278,58 @@ class Gate:
             raise
         metrics.auth_success.add()
 
-    def _verify(
-        self, call: Call, claim: sigv4_claim.Claim, payload_hash: str, caller: Caller | None
-    ) -> None:
+    def _verify(self, call: Call, claim: Claim, payload_hash: str, caller: Caller | None) -> None:
         """The key exists and made this signature, and may still sign."""
         if caller is None:
             raise InvalidAccessKeyId(AWSAccessKeyId=claim.access_key)
-        key = sigv4.verify(
-            claim,
-            caller.secret,
-            method=call.method,
-            raw_path=call.raw_path,
-            raw_query=call.raw_query,
-            headers=call.headers,
-            payload_hash=payload_hash,
-        )
+        signature: Signature | sigv2.Claim
+        if isinstance(claim, sigv2.Claim):
+            candidates = signature_v2.strings_to_sign(call, claim, self._hosts.bucket(call.host))
+            sigv2.verify(claim, caller.secret, candidates)
+            signature = claim
+        else:
+            key = sigv4.verify(
+                claim,
+                caller.secret,
+                method=call.method,
+                raw_path=call.raw_path,
+                raw_query=call.raw_query,
+                headers=call.headers,
+                payload_hash=payload_hash,
+            )
+            signature = Signature(claim, key)
         check_standing(caller)
         call.caller = caller
-        call.signature = Signature(claim, key)
+        call.signature = signature
+
+
+def _request_time(call: Call) -> tuple[str, str, int]:
+    """Return the request's date as sent, as `yyyymmddThhmmssZ`, and as Unix time."""
+    given = call.headers.get("x-amz-date")
+    if given is None:
+        given = call.headers.get("date", "")
+    stamp = sigv4_claim.timestamp_of_date(given) or ""
+    signed_at = sigv4_claim.parse_timestamp(stamp)
+    if signed_at is None:
+        raise AccessDenied("AWS authentication requires a valid Date or x-amz-date header")
+    return given, stamp, signed_at
 
 
 def _check_signed_headers(call: Call, claim: sigv4_claim.Claim) -> None:
-    """`host` and every `x-amz-*` header must be under the signature."""
+    """`host` and every `x-amz-*` header must be under the signature.
+
+    The payload hash and the headers in a presigned URL's query are, without being listed.
+    """
     signed = claim.signed_headers.split(";")
     unsigned = [name for name in call.headers.keys() - signed if name.startswith("x-amz-")]
+    if unsigned:
+        in_query = hoisted.from_query(call.query)
+        unsigned = [n for n in unsigned if n != _HASH and in_query.get(n) != call.headers[n]]
     if unsigned or "host" not in signed:
         raise AccessDenied(
             "There were headers present in the request which were not signed",
             HeadersNotSigned=", ".join(sorted(unsigned) or ["host"]),
         )
-
-
-def _refused_scheme(authorization: str) -> StoreError:
-    if authorization.startswith("AWS ") and ":" not in authorization:
-        return InvalidArgument(
-            "AWS authorization header is invalid.  Expected AwsAccessKeyId:signature",
-            argument_name="Authorization",
-            argument_value=authorization,
-        )
-    return _unsupported()
 
 
 def _unsupported() -> InvalidRequest:

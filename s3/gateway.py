@@ -30,7 +30,7 @@ from core.errors import (
     StoreError,
 )
 from objects.store import Store
-from s3 import request_headers, target
+from s3 import hoisted, request_headers, target
 from s3.access_log import AccessLog
 from s3.body import Incoming, Receive, Watch, drain
 from s3.framing import Framing
@@ -38,7 +38,7 @@ from s3.gate import Gate
 from s3.handlers import absent
 from s3.health import Readiness
 from s3.judgement import let_go, reconsider
-from s3.matching import match
+from s3.matching import is_ignored, match
 from s3.operations import Level, Operation
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
 from s3.wire import Call, Header, Reply, Stream
@@ -179,7 +179,9 @@ class Gateway:
         if host is None:
             host = _no_host(scope)
         call.host = host
-        call.query = target.parse_query(call.raw_query)
+        call.query = target.parse_query(call.raw_query, is_ignored)
+        if call.query:
+            hoisted.restore(call)
         level: Level
         if call.raw_path.startswith(target.CONTROL_TAGS) and "x-amz-account-id" in call.headers:
             call.bucket, level = target.bucket_of_arn(call.raw_path), "control"

@@ -88,6 +88,9 @@ def judge(operation: Operation, call: Call, found: Found) -> None:
                 raise AccessDenied()
     if operation.action:
         if not access.decide(caller, operation.action, owner, resource).allowed:
+            if bucket is not None and operation.name == "HeadBucket":
+                # SDKs discover a bucket's region with an anonymous HEAD.
+                raise AccessDenied(headers=(("x-amz-bucket-region", bucket.region),))
             raise AccessDenied()
     elif caller is None or (owner is not None and owner != caller.tenant_id):
         raise AccessDenied()  # each key is judged by the handler; a stranger gets no further

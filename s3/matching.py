@@ -2,15 +2,16 @@
 
 Here: `match`, and the query names that choose no operation. Not here: the rows (s3.operations).
 
-Promise: a request is matched by *all* its subresources, so an unknown or unexpected one can never
-fall through to another operation: what S3 does not know is `NotImplemented`, what it knows by
-another method is `MethodNotAllowed`.
+Promise: a request is matched by *all* its subresources, so an unexpected one can never fall through
+to another operation: it is `NotImplemented`, or `MethodNotAllowed` when S3 knows it by another
+method. Query names that S3 does not know are ignored.
 """
 
 from collections.abc import Container, Iterable, Mapping
 from itertools import combinations
 
 from core.errors import InvalidArgument, MethodNotAllowed, OperationNotImplemented
+from s3 import hoisted
 from s3.operations import TABLE, Level, Operation
 from s3.target import TAG_KEYS
 
@@ -24,8 +25,6 @@ PARAMETERS = frozenset(
         "response-expires", "response-cache-control", "response-content-disposition",
         "response-content-encoding", "annotationName",
         "AWSAccessKeyId", "Signature", "Expires", TAG_KEYS,
-        # Extensions of other stores, asked for by minio-go and Ceph's tools: without is right.
-        "metadata", "allow-unordered",
     )
 )  # fmt: skip
 
@@ -52,6 +51,13 @@ def _subsets(names: tuple[str, ...]) -> Iterable[tuple[str, ...]]:
 
 _CHOICES = _index(TABLE)
 _SELECTORS = frozenset(name for row in TABLE for name in (*row.query, *row.optional))
+# Names that select an operation only beside another one: `?id=7` alone is the application's own.
+_COMPANIONS = {
+    name: {other for row in TABLE if name in row.query for other in row.query} - {name, "versionId"}
+    for name in ("id", "part", "select-type", "annotationName")
+}
+# Names that S3 does not reserve in the URL of an object.
+_NOT_OF_OBJECTS = frozenset({"list-type", "session"})
 _NO_NAMES: frozenset[str] = frozenset()
 # The plain requests, found by one look-up and without building a set.
 _PLAIN = {key[:2]: found for key, found in _CHOICES.items() if not key[2]}
@@ -63,7 +69,7 @@ def match(
     method: str, level: Level, query: Mapping[str, str], headers: Container[str]
 ) -> Operation:
     """Find the operation a request means; `headers` holds lower-case names."""
-    names = _selecting(query) if query else _NO_NAMES
+    names = _selecting(query, level) if query else _NO_NAMES
     found = _CHOICES.get((method, level, names)) if names else _PLAIN.get((method, level))
     if found is None:
         raise _unmatched(method, level, names)
@@ -72,18 +78,16 @@ def match(
     return found[""]
 
 
-def _selecting(query: Mapping[str, str]) -> frozenset[str]:
-    names = []
-    for name, value in query.items():
-        if name in _SELECTORS:
-            names.append(name)
-        elif name not in PARAMETERS and name[:2] not in ("x-", "X-"):
-            raise OperationNotImplemented(
-                "A query parameter you provided implies functionality that is not implemented.",
-                argument_name=name,
-                argument_value=value,
-            )
-    return frozenset(names)
+def is_ignored(name: str) -> bool:
+    """Whether a query parameter means nothing to any operation."""
+    return not (name in _SELECTORS or name in PARAMETERS or hoisted.is_header(name))
+
+
+def _selecting(query: Mapping[str, str], level: Level) -> frozenset[str]:
+    names = _SELECTORS.intersection(query)
+    if level == "object":
+        names -= _NOT_OF_OBJECTS
+    return frozenset(name for name in names if name not in _COMPANIONS or _COMPANIONS[name] & names)
 
 
 def _unmatched(method: str, level: Level, names: frozenset[str]) -> Exception:

@@ -9,6 +9,7 @@ keys). What is decoded here is what is authorised, routed and stored.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache
 from urllib.parse import unquote_to_bytes
 
@@ -87,11 +88,13 @@ def tag_keys(raw_query: bytes) -> list[str]:
     return [decode(value.replace(b"+", b" ")) for name, _, value in pairs if name == b"tagKeys"]
 
 
-def parse_query(raw_query: bytes) -> dict[str, str]:
+def parse_query(
+    raw_query: bytes, is_ignored: Callable[[str], bool] = lambda name: False
+) -> dict[str, str]:
     """The query's names and values, decoded.
 
     A name that comes twice must have one value: a signature does not tell their order, so whoever
-    holds a presigned URL could choose between them.
+    holds a presigned URL could choose between them. Names that `is_ignored` may have several.
     """
     if not raw_query:
         return _NO_QUERY
@@ -106,7 +109,7 @@ def parse_query(raw_query: bytes) -> dict[str, str]:
             query[name] = value
         elif name.startswith("X-Amz-"):
             raise AuthorizationQueryParametersError(f"{name} is given more than once.")
-        elif query[name] != value and name != TAG_KEYS:
+        elif query[name] != value and name != TAG_KEYS and not is_ignored(name):
             raise InvalidArgument("A parameter has two values.", argument_name=name)
     return query
 

@@ -22,6 +22,7 @@ MAX_BYTES = 8 << 20
 # A Complete of ten thousand parts with their checksums has fewer.
 MAX_ELEMENTS = 100_000
 MAX_DEPTH = 10
+TOO_LARGE = f"The XML body is too large; the limit is {MAX_BYTES >> 20} MiB ({MAX_BYTES} bytes)."
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 
 _SPECIAL = re.compile('[&<>"\x00-\x1f\x7f-\x9f\u2028\ud800-\udfff\ufffe\uffff]')
@@ -107,7 +108,7 @@ class Node:
         """Return the only child called `name`, None when there is none."""
         found = self.all(name)
         if len(found) > 1:
-            raise MalformedXML()
+            raise MalformedXML(f"<{self.name}> has more than one <{name}> element.")
         return found[0] if found else None
 
     def value(self, name: str) -> str | None:
@@ -116,29 +117,32 @@ class Node:
         if node is None:
             return None
         if node.children:
-            raise MalformedXML()
+            raise MalformedXML(f"<{name}> must contain text, not elements.")
         return node.text
 
     def required(self, name: str) -> str:
         """Return the text of the child called `name`, which has to be there."""
         text = self.value(name)
         if text is None:
-            raise MalformedXML()
+            raise MalformedXML(f"<{self.name}> needs a <{name}> element.")
         return text
 
     def only(self, *names: str) -> None:
         """Refuse children of any other name."""
-        if any(child.name not in names for child in self.children):
-            raise MalformedXML()
+        for child in self.children:
+            if child.name not in names:
+                raise MalformedXML(f"<{child.name:.64}> is not allowed in <{self.name}>.")
 
 
-def parse(body: bytes, root: str) -> Node:
-    """Read a request body whose root element has to be `root`."""
+def parse(body: bytes, root: str, *aliases: str) -> Node:
+    """Read a request body whose root element has to be `root` or one of `aliases`."""
+    if not body:
+        raise MalformedXML(f"The request body is empty; expected a <{root}> document.")
     if len(body) > MAX_BYTES:
-        raise MalformedXML()
+        raise MalformedXML(TOO_LARGE)
     tree = _Builder().build(body)
-    if tree.name != root:
-        raise MalformedXML()
+    if tree.name != root and tree.name not in aliases:
+        raise MalformedXML(f"The root element is <{tree.name:.64}>; expected <{root}>.")
     return tree
 
 
@@ -163,15 +167,17 @@ class _Builder:
         try:
             parser.Parse(body, True)
         except (expat.ExpatError, ValueError, LookupError) as error:
-            raise MalformedXML() from error
+            raise MalformedXML(f"The XML is not well-formed: {error!s:.200}.") from error
         if self.root is None:
-            raise MalformedXML()
+            raise MalformedXML("The XML has no root element.")
         return self.root
 
     def _start(self, name: str, attributes: dict[str, str]) -> None:
         self.elements += 1
-        if len(self.stack) >= MAX_DEPTH or self.elements > MAX_ELEMENTS:
-            raise MalformedXML()
+        if len(self.stack) >= MAX_DEPTH:
+            raise MalformedXML(f"The XML is nested too deeply; the limit is {MAX_DEPTH} levels.")
+        if self.elements > MAX_ELEMENTS:
+            raise MalformedXML(f"The XML has too many elements; the limit is {MAX_ELEMENTS}.")
         node = Node(name.rpartition(":")[2], attributes)
         if self.stack:
             self.stack[-1].children.append(node)
@@ -186,7 +192,7 @@ class _Builder:
         if node.children:
             # Text between elements is layout; a document with words there means something else.
             if "".join(pieces).strip():
-                raise MalformedXML()
+                raise MalformedXML(f"<{node.name:.64}> mixes text and elements.")
         else:
             node.text = "".join(pieces)
 
@@ -196,4 +202,4 @@ class _Builder:
 
 
 def _refuse(*_: object) -> NoReturn:
-    raise MalformedXML()
+    raise MalformedXML("Document type and entity declarations are not allowed.")

@@ -24,7 +24,7 @@ from s3.ownership import OWNERSHIP
 from s3.shapes import buckets as shapes
 from s3.shapes.acl import BUCKET_CANNED, checked_canned
 from s3.subject import bucket_of
-from s3.wire import Call, Reply, header, xml_reply
+from s3.wire import XML, Call, Reply, header, xml_reply
 
 if TYPE_CHECKING:
     from buckets.views import BucketView
@@ -89,7 +89,7 @@ def _same(bucket: BucketView, call: Call, documents: dict[str, str]) -> None:
 async def head_bucket(call: Call, store: Store) -> Reply:
     """HEAD bucket: it exists and may be listed."""
     region = header(b"x-amz-bucket-region", bucket_of(call).region)
-    return Reply(200, [region], None, 0)
+    return Reply(200, [region, XML], None, 0)
 
 
 async def delete_bucket(call: Call, store: Store) -> Reply:

@@ -206,6 +206,7 @@ def _draft(call: Call, source: Source, found: Found, version: VersionView, asked
         or asked.retags
         or asked.algorithm is not None
         or redirect is not None
+        or "x-amz-storage-class" in call.headers
         or draft.storage_class != version.storage_class
     )
     if is_same and not changes:

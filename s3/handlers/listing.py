@@ -13,7 +13,7 @@ from s3.shapes.buckets import Party
 from s3.shapes.listing import Asked, objects_result, objects_v2_result, versions_result
 from s3.shapes.names import Encoder
 from s3.subject import bucket_of
-from s3.wire import Call, Reply, xml_reply
+from s3.wire import Call, Header, Reply, header, xml_reply
 
 if TYPE_CHECKING:
     from buckets.views import BucketView
@@ -40,7 +40,8 @@ async def list_objects(call: Call, store: Store) -> Reply:
             marker=marker,
             next_marker=page.next if page.truncated and asked.delimiter else None,
             truncated=page.truncated,
-        )
+        ),
+        headers=_region(call),
     )
 
 
@@ -69,7 +70,8 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
             start_after=start_after,
             token=token,
             next_token=write_token(page.next) if page.truncated and page.next else None,
-        )
+        ),
+        headers=_region(call),
     )
 
 
@@ -120,6 +122,10 @@ def _asked(call: Call) -> Asked:
         max_keys=limit(query, "max-keys", default=PAGE),
         encode=Encoder(query.get("encoding-type")),
     )
+
+
+def _region(call: Call) -> list[Header]:
+    return [header(b"x-amz-bucket-region", bucket_of(call).region)]
 
 
 def _cap(asked: Asked) -> int:

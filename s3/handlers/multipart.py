@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from core import checksums
-from core.errors import InvalidArgument, InvalidRequest, MalformedXML, MissingRequestBodyError
+from core.errors import InvalidArgument, InvalidRequest
 from core.names import is_hex
 from objects import multipart, uploads
 from objects.assembly import MAX_OBJECT_BYTES
@@ -65,7 +65,7 @@ def _announced(call: Call) -> tuple[str | None, str | None]:
 
 async def complete_multipart_upload(call: Call, store: Store) -> Reply:
     """POST ?uploadId: make the listed parts the latest version of the key."""
-    parts = await parsed(shapes.parse_complete, await _list_of_parts(call))
+    parts = await parsed(shapes.parse_complete, await read_whole(call))
     size = call.headers.get("x-amz-mp-object-size")
     kind = call.headers.get("x-amz-checksum-type")
     written = await multipart.complete(
@@ -103,13 +103,6 @@ def _whole_checksum(call: Call) -> tuple[str, str] | None:
     if len(given) > 1:
         raise InvalidRequest("Expecting a single x-amz-checksum- header. Multiple are not allowed.")
     return given[0] if given else None
-
-
-async def _list_of_parts(call: Call) -> bytes:
-    body = await read_whole(call)
-    if not body:
-        raise MalformedXML(MissingRequestBodyError.says)
-    return body
 
 
 def _location(call: Call) -> str:

@@ -78,7 +78,7 @@ def parse_acl(body: bytes, owner: Party) -> str:
     try:
         grants = _parsed_grants(xml.parse(body, "AccessControlPolicy"))
     except MalformedXML as error:
-        raise MalformedACLError() from error
+        raise MalformedACLError(error.message) from error
     full = Grant(grantee=owner.canonical_id, permission="FULL_CONTROL")
     groups = frozenset(grant for grant in grants if grant != full)
     for name in ("private", "public-read", "public-read-write", "authenticated-read",
@@ -94,10 +94,10 @@ def _parsed_grants(node: Node) -> frozenset[Grant]:
     node.only("Owner", "AccessControlList")
     listed = node.child("AccessControlList")
     if listed is None or node.child("Owner") is None:
-        raise MalformedXML()
+        raise MalformedXML("<AccessControlPolicy> needs <Owner> and <AccessControlList>.")
     listed.only("Grant")
     if len(listed.children) > MAX_GRANTS:
-        raise MalformedXML()
+        raise MalformedXML(f"The ACL has {len(listed.children)} grants; the limit is {MAX_GRANTS}.")
     return frozenset(map(_parsed_grant, listed.children))
 
 
@@ -106,7 +106,7 @@ def _parsed_grant(node: Node) -> Grant:
     grantee = node.child("Grantee")
     permission = node.required("Permission").strip()
     if grantee is None or permission not in PERMISSIONS:
-        raise MalformedXML()
+        raise MalformedXML("<Grant> needs a <Grantee> and a valid <Permission>.")
     kind = next((v for k, v in grantee.attributes.items() if k.rpartition(":")[2] == "type"), None)
     if kind == "CanonicalUser":
         return Grant(grantee=grantee.required("ID").strip(), permission=permission)
@@ -117,4 +117,4 @@ def _parsed_grant(node: Node) -> Grant:
         return Grant(grantee=uri, permission=permission)
     if kind == "AmazonCustomerByEmail":
         raise OperationNotImplemented("Grants by e-mail address are not implemented.")
-    raise MalformedXML()
+    raise MalformedXML("<Grantee> needs the xsi:type CanonicalUser or Group.")

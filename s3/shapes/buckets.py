@@ -103,7 +103,7 @@ def parse_versioning(body: bytes) -> str:
     if status is None:
         raise IllegalVersioningConfigurationException()
     if status not in ("Enabled", "Suspended"):
-        raise MalformedXML()
+        raise MalformedXML("<Status> must be Enabled or Suspended.")
     return status
 
 
@@ -129,8 +129,8 @@ def parse_ownership(body: bytes) -> str:
     node.only("Rule")
     rule = node.child("Rule")
     if rule is None:
-        raise MalformedXML()
+        raise MalformedXML("<OwnershipControls> needs a <Rule> element.")
     name = rule.required("ObjectOwnership")
     if name not in _OWNERSHIPS:
-        raise MalformedXML()
+        raise MalformedXML(f"<ObjectOwnership> must be one of {', '.join(sorted(_OWNERSHIPS))}.")
     return name

@@ -51,10 +51,12 @@ def parse_delete(body: bytes) -> DeleteRequest:
     node.only("Object", "Quiet")
     objects = node.all("Object")
     if not 1 <= len(objects) <= MAX_ENTRIES:
-        raise MalformedXML()
+        raise MalformedXML(
+            f"The request lists {len(objects)} keys; 1 to {MAX_ENTRIES} are allowed."
+        )
     quiet = (node.value("Quiet") or "false").strip().lower()
     if quiet not in ("true", "false"):
-        raise MalformedXML()
+        raise MalformedXML("<Quiet> must be true or false.")
     return DeleteRequest(quiet=quiet == "true", entries=tuple(map(_entry, objects)))
 
 
@@ -62,7 +64,7 @@ def _entry(node: Node) -> DeleteEntry:
     node.only("Key", "VersionId", "ETag", "Size", "LastModifiedTime")
     key = node.required("Key")
     if not key:
-        raise MalformedXML()
+        raise MalformedXML("<Key> must not be empty.")
     size = node.value("Size")
     moment = node.value("LastModifiedTime")
     return DeleteEntry(
@@ -76,7 +78,7 @@ def _entry(node: Node) -> DeleteEntry:
 
 def _size(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= MAX_DIGITS):
-        raise MalformedXML()
+        raise MalformedXML(f"<Size> must be a whole number of at most {MAX_DIGITS} digits.")
     return int(text)
 
 
@@ -88,7 +90,7 @@ def parse_moment(text: str) -> datetime:
             return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
         except (ValueError, OverflowError):
             continue
-    raise MalformedXML()
+    raise MalformedXML("<LastModifiedTime> must be an RFC 1123 or ISO 8601 time.")
 
 
 def delete_result(rows: Iterable[DeletedRow], *, quiet: bool) -> bytes:

@@ -1,9 +1,10 @@
 """The documents of multipart uploads."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from core.checksums import ALGORITHMS
 from core.errors import InvalidArgument, MalformedXML
 from s3 import xml
 from s3.shapes.buckets import Party
@@ -11,13 +12,7 @@ from s3.shapes.names import Encoder
 from s3.xml import Node, element, timestamp
 
 MAX_PARTS = 10_000
-CHECKSUM_ELEMENTS = {
-    "CRC32": "ChecksumCRC32",
-    "CRC32C": "ChecksumCRC32C",
-    "CRC64NVME": "ChecksumCRC64NVME",
-    "SHA1": "ChecksumSHA1",
-    "SHA256": "ChecksumSHA256",
-}
+CHECKSUM_ELEMENTS = {algorithm: f"Checksum{algorithm}" for algorithm in ALGORITHMS}
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -76,10 +71,12 @@ def part_number(text: str) -> int:
 
 def parse_complete(body: bytes) -> tuple[CompletedPart, ...]:
     """Read a CompleteMultipartUpload body of 1 to 10,000 parts."""
-    node = xml.parse(body, "CompleteMultipartUpload")
+    node = xml.parse(body, "CompleteMultipartUpload", "CompletedMultipartUpload")
     node.only("Part")
     if not 1 <= len(node.children) <= MAX_PARTS:
-        raise MalformedXML()
+        raise MalformedXML(
+            f"The request lists {len(node.children)} parts; 1 to {MAX_PARTS} are allowed."
+        )
     return tuple(map(_completed_part, node.children))
 
 
@@ -87,7 +84,7 @@ def _completed_part(node: Node) -> CompletedPart:
     node.only("PartNumber", "ETag", *CHECKSUM_ELEMENTS.values())
     number = node.required("PartNumber").strip()
     if not (number.isascii() and number.isdigit()):
-        raise MalformedXML()
+        raise MalformedXML("<PartNumber> must be a whole number.")
     checksums = {
         algorithm: value
         for algorithm, name in CHECKSUM_ELEMENTS.items()
@@ -131,7 +128,7 @@ def complete_result(
 
 
 def parts_result(
-    parts: Iterable[PartRow],
+    parts: Sequence[PartRow],
     *,
     encode: Encoder,
     bucket: str,
@@ -161,7 +158,7 @@ def parts_result(
             element("Key", encode(key)),
             element("UploadId", upload_id),
             element("PartNumberMarker", marker),
-            element("NextPartNumberMarker", next_marker),
+            element("NextPartNumberMarker", parts[-1].number if parts else 0),
             element("MaxParts", max_parts),
             element("IsTruncated", next_marker is not None),
             element("EncodingType", encode.kind),
@@ -176,7 +173,7 @@ def parts_result(
 
 
 def uploads_result(
-    uploads: Iterable[UploadRow],
+    uploads: Sequence[UploadRow],
     prefixes: Iterable[str],
     *,
     encode: Encoder,
@@ -189,15 +186,17 @@ def uploads_result(
     max_uploads: int,
 ) -> bytes:
     """Print ListMultipartUploadsResult; `next_markers` is None on the last page."""
-    next_key, next_upload = next_markers or (None, None)
+    # S3 sends both markers on the last page too: those of its last upload, or empty ones.
+    last = (uploads[-1].key, uploads[-1].upload_id) if uploads else ("", "")
+    next_key, next_upload = next_markers or last
     return xml.document(
         "ListMultipartUploadsResult",
         (
             element("Bucket", bucket),
             element("KeyMarker", encode(key_marker)),
             element("UploadIdMarker", upload_id_marker),
-            element("NextKeyMarker", encode.marker(next_key)),
-            element("NextUploadIdMarker", next_upload),
+            element("NextKeyMarker", encode.marker(next_key) if next_markers else encode(next_key)),
+            element("NextUploadIdMarker", next_upload or ""),
             element("Prefix", encode(prefix)),
             element("Delimiter", encode(delimiter) if delimiter else None),
             element("EncodingType", encode.kind),

@@ -62,7 +62,7 @@ def parse_tag_resource(body: bytes) -> dict[str, str]:
     node.only("Tags")
     tags = node.child("Tags")
     if tags is None:
-        raise MalformedXML()
+        raise MalformedXML("<TagResourceRequest> needs a <Tags> element.")
     return bucket_tags(tags)
 
 
@@ -91,7 +91,7 @@ def _tag_set(body: bytes) -> xml.Node:
     node.only("TagSet")
     tag_set = node.child("TagSet")
     if tag_set is None:
-        raise MalformedXML()
+        raise MalformedXML("<Tagging> needs a <TagSet> element.")
     return tag_set
 
 

@@ -94,7 +94,7 @@ def test_a_malformed_digest_is_judged_before_the_payloads_hash(raw, bucket) -> N
     assert answer.code == "InvalidDigest"
 
 
-@pytest.mark.parametrize("algorithm", ALGORITHMS)
+@pytest.mark.parametrize("algorithm", sorted(ALGORITHMS.keys() - {"MD5"}))  # boto3 computes no MD5
 def test_a_checksum_is_kept_and_shown_when_asked(s3: BaseClient, bucket, algorithm: str) -> None:
     name = f"Checksum{algorithm}"
     value = encode(digest(algorithm, CONTENT))

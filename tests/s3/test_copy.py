@@ -81,8 +81,9 @@ def test_an_unknown_directive_is_refused(raw, filled) -> None:
 
 
 def test_a_copy_onto_itself_must_change_something(s3, filled) -> None:
+    s3.put_object(Bucket=filled, Key="plain")
     with refused(400, "InvalidRequest"):
-        copy(s3, filled, "a", StorageClass="STANDARD_IA")
+        s3.copy_object(Bucket=filled, Key="plain", CopySource=f"{filled}/plain")
 
     copy(s3, filled, "a", MetadataDirective="REPLACE", Metadata={"new": "yes"})
 

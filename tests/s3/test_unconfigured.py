@@ -71,11 +71,11 @@ def test_a_lock_is_refused_where_there_are_none(raw, s3, bucket, query: str) -> 
 
 
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "POST", "HEAD"])
-def test_an_unknown_subresource_touches_nothing(raw, s3, bucket, method: str) -> None:
+def test_a_misplaced_subresource_touches_nothing(raw, s3, bucket, method: str) -> None:
     s3.put_object(Bucket=bucket, Key="a", Body=b"kept")
 
-    assert raw(method, f"/{bucket}/a?unheard-of").status == 501
-    assert raw(method, f"/{bucket}?unheard-of").status == 501
+    assert raw(method, f"/{bucket}/a?lifecycle").status == 501
+    assert raw(method, f"/{bucket}?retention").status == 501
 
     assert s3.get_object(Bucket=bucket, Key="a")["Body"].read() == b"kept"
 

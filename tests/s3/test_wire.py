@@ -115,7 +115,7 @@ def test_what_is_no_request_gets_an_error_of_s3_and_the_end(raw, sent: bytes) ->
     head, _, body = exchanged(raw, sent).partition(b"\r\n\r\n")
 
     assert head.startswith(b"HTTP/1.1 400 Bad Request\r\n")
-    assert b"\r\nconnection: close" in head
+    assert b"\r\nConnection: close" in head
     request_id = ElementTree.fromstring(body).findtext("RequestId")
     assert f"\r\nx-amz-request-id: {request_id}\r\n".encode() in head
     assert ElementTree.fromstring(body).findtext("Code") == "BadRequest"

@@ -70,6 +70,15 @@ def test_a_trailer_line_may_end_as_minio_go_ends_it(cuts: list[int]) -> None:
     assert decode(chained, framed.replace(last, last[:-2] + b"\n\r\n"), cuts) == BIG
 
 
+@given(cuts=cuts)
+def test_blank_lines_around_a_trailer_are_tolerated(cuts: list[int]) -> None:
+    framed = signed([SMALL], f"{NAME}:{value(SMALL)}").replace(GOOD, b"\r\n" + GOOD + b"\r\n")
+    machine = decoder(len(SMALL), is_signed=True, has_trailer=True, announced=NAME)
+
+    assert decode(machine, framed + b"\r\n\n", cuts) == SMALL
+    assert machine.trailer == {NAME: value(SMALL)}
+
+
 def test_a_trailer_given_twice_counts_the_last_time() -> None:
     machine = decoder(len(SMALL), is_signed=False, has_trailer=True, announced=NAME)
     decode(machine, unsigned([SMALL], f"{NAME}:{value(b'other')}\r\n".encode() + GOOD + b"\r\n"))
@@ -82,7 +91,7 @@ TRAILERS = {
     "nothing at all": b"",
     "another one": b"x-amz-checksum-sha1:AAAA\r\n\r\n",
     "one more": GOOD + b"x-amz-checksum-sha1:AAAA\r\n\r\n",
-    "a blank line first": b"\r\n" + GOOD + b"\r\n",
+    "endless blank lines": GOOD + b"\r\n" * 40,
     "no colon": NAME.encode() + b"\r\n\r\n",
     "too many lines": GOOD * 40 + b"\r\n",
 }

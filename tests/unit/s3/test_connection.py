@@ -14,7 +14,7 @@ from tests.support.peer import CHUNKED, GET, PUT, Peer, body_of, reply, turns
 
 async def test_a_small_answer_leaves_in_one_write(peer: Peer) -> None:
     await peer.say(GET)
-    assert peer.wire.writes == [b"HTTP/1.1 200 OK\r\ncontent-length: 13\r\n\r\n/key?versions"]
+    assert peer.wire.writes == [b"HTTP/1.1 200 OK\r\nContent-Length: 13\r\n\r\n/key?versions"]
     assert not peer.wire.ended
 
 
@@ -156,7 +156,7 @@ async def test_an_answer_of_unknown_length_is_chunked() -> None:
 
     peer = Peer(stream)
     answers = await peer.say(GET)
-    assert b"transfer-encoding: chunked" in answers
+    assert b"Transfer-Encoding: chunked" in answers
     assert answers.endswith(b"\r\n\r\n5\r\npiece\r\n0\r\n\r\n")
 
 

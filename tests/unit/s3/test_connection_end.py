@@ -21,7 +21,7 @@ async def test_a_request_refused_before_its_body_ends_the_connection() -> None:
 
     peer = Peer(refuse)
     answers = await peer.say(PUT % 4)
-    assert b"\r\nconnection: close\r\n" in answers
+    assert b"\r\nConnection: close\r\n" in answers
     assert peer.wire.ended == "told"
 
 
@@ -98,7 +98,7 @@ async def test_doubtful_framing_is_refused_and_the_connection_closed(
     peer: Peer, bad: bytes
 ) -> None:
     answers = await peer.say(bad + GET)
-    assert answers == b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
+    assert answers == b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
     assert peer.wire.ended == "told"
 
 
@@ -232,7 +232,7 @@ async def test_an_application_that_fails_breaks_the_connection() -> None:
 
 async def test_an_old_client_gets_one_answer(peer: Peer) -> None:
     answers = await peer.say(b"GET /key HTTP/1.0\r\nHost: store\r\n\r\n")
-    assert b"connection: close" in answers
+    assert b"Connection: close" in answers
     assert peer.wire.ended == "closed"
 
 
@@ -294,7 +294,7 @@ async def test_stopping_waits_for_what_is_under_way() -> None:
     assert not peer.wire.ended
     gate.set()
     await turns()
-    assert b"connection: close" in peer.wire.sent
+    assert b"Connection: close" in peer.wire.sent
     assert peer.wire.sent.endswith(b"last")
     assert peer.wire.ended == "closed"
     peer.leave()

@@ -55,7 +55,7 @@ async def count_bytes(_: dict[str, Any], receive: Receive, send: Send) -> None:
 
 
 def a_put(body: bytes) -> bytes:
-    return b"PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: %d\r\n\r\n%b" % (len(body), body)
+    return b"PUT / HTTP/1.1\r\nhost: a\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
 
 
 async def answers(*pieces: bytes) -> tuple[list[bytes], Wire]:
@@ -112,7 +112,7 @@ async def test_a_body_in_pieces_of_one_byte_is_no_way_to_have_much_kept() -> Non
     release = asyncio.Event()
     one = Connections(gather, keep_alive_s=60.0, head_s=60.0, stall_s=60.0)()
     one.connection_made(wire)
-    one.data_received(b"PUT / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n")
+    one.data_received(b"PUT / HTTP/1.1\r\nhost: a\r\nTransfer-Encoding: chunked\r\n\r\n")
     count = READ_AHEAD // 50
     for _ in range(count):
         one.data_received(b"1\r\na\r\n")

@@ -32,7 +32,7 @@ async def refused(*pieces: bytes) -> Message:
     peer = Peer(echo, refusing)
     answers = await peer.say(*pieces)
     [told] = refusing.told
-    assert answers.endswith(b"connection: close\r\n\r\nrefused")
+    assert answers.endswith(b"Connection: close\r\n\r\nrefused")
     assert peer.wire.ended == "told"
     return told
 

@@ -88,7 +88,6 @@ async def test_a_wrong_region_is_told_the_right_one(client: Client) -> None:
     [
         ("Bearer abc", "InvalidRequest"),
         ("AWS HAHAHA", "InvalidArgument"),
-        ("AWS key:signature", "InvalidRequest"),
         ("Basic YTpi", "InvalidRequest"),
     ],
 )
@@ -184,6 +183,6 @@ async def test_a_hash_may_be_written_in_capitals(client: Client) -> None:
 
 
 async def test_no_body_must_match_its_hash_too(client: Client) -> None:
-    response = await client.signed("GET", "/bucket/key", payload_hash="0" * 64)
+    response = await client.signed("DELETE", "/bucket/key", payload_hash="0" * 64)
 
     assert_refused(response, 400, "XAmzContentSHA256Mismatch")

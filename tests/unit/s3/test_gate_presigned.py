@@ -105,10 +105,14 @@ async def test_a_header_signed_into_a_url_must_come_with_it(client: Client) -> N
     assert with_it.status == 200
 
 
-async def test_a_v2_url_is_refused(client: Client) -> None:
-    response = await client.plain("GET", "/bucket/key?AWSAccessKeyId=a&Signature=b&Expires=1")
+async def test_v2_can_be_turned_off(handled: Handled) -> None:
+    client = asgi.make_client(handled, OBJSTORE_S3_SIGNATURE_V2="false")
 
-    assert_refused(response, 400, "InvalidRequest")
+    by_url = await client.plain("GET", "/bucket/key?AWSAccessKeyId=a&Signature=b&Expires=1")
+    by_header = await client.plain("GET", "/bucket/key", headers={"authorization": "AWS a:b"})
+
+    assert_refused(by_url, 400, "InvalidRequest")
+    assert_refused(by_header, 400, "InvalidRequest")
 
 
 async def test_a_request_signed_in_two_versions_is_refused(client: Client) -> None:
@@ -149,6 +153,7 @@ async def test_headers_a_signer_moved_into_the_query_are_headers_again(
         "x-amz-storage-class": "STANDARD_IA",
         "x-amz-acl": "private",
         "x-amz-website-redirect-location": "/b",
+        "x-amz-tagging": "a=b",
     }
 
 

@@ -61,16 +61,15 @@ def test_each_row_is_found_by_its_own_request(row) -> None:
     assert match(row.method, row.level, dict.fromkeys(row.query, "1"), headers) is row
 
 
-@pytest.mark.parametrize("method", ["GET", "PUT", "HEAD", "DELETE", "POST"])
-@pytest.mark.parametrize("level", ["service", "bucket", "object"])
-def test_an_unknown_subresource_is_not_implemented(method: str, level: str) -> None:
-    with pytest.raises(OperationNotImplemented):
-        match(method, level, {"newThing": ""}, {})
+def test_an_unknown_parameter_changes_no_operation() -> None:
+    for row in TABLE:
+        query = dict.fromkeys((*row.query, "customer"), "7")
+        assert match(row.method, row.level, query, {row.header}) is row
 
 
-def test_an_unknown_parameter_never_falls_through_to_a_delete() -> None:
+def test_a_misplaced_subresource_never_falls_through_to_a_delete() -> None:
     with pytest.raises(OperationNotImplemented):
-        match("DELETE", "object", {"newThing": "value"}, {})
+        match("DELETE", "object", {"lifecycle": ""}, {})
 
 
 def test_parameters_that_begin_with_x_choose_nothing() -> None:

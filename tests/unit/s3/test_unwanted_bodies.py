@@ -25,7 +25,6 @@ UNSIZED = {"transfer-encoding": "chunked"}
         ("PUT", "/bucket/a", COPY),
         ("PUT", "/bucket/a?partNumber=1&uploadId=u", COPY),
         ("POST", "/bucket/a?uploads", {}),
-        ("GET", "/bucket/a", {}),
     ],
 )
 async def test_one_that_differs_from_its_hash_is_refused_and_nothing_done(
