@@ -1,29 +1,21 @@
 # One image for every process of the store; compose, Kubernetes and plain `docker run` choose the role:
-#   docker run IMAGE python -m objstore_site.serve gateway
+#   docker run IMAGE objstore serve gateway
 FROM python:3.12-slim AS build
 WORKDIR /opt/objstore
 RUN python -m venv .venv
-COPY requirements/base.txt requirements/base.txt
-# What fetches embedded servers is for `make run` on a bare machine; here PostgreSQL and Redis are images of their own.
-RUN grep -v '^py-rattler==' requirements/base.txt > requirements/image.txt \
- && .venv/bin/pip install --no-cache-dir --prefer-binary -r requirements/image.txt
+COPY . /src
+# --build-arg EXTRAS= leaves out llvmlite (180 MB).
+ARG EXTRAS=[fast-md5]
+# py-rattler fetches embedded servers on a bare machine; here PostgreSQL and Redis are images of their own.
+RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
+    -c /src/requirements/base.txt -c /src/requirements/test.txt "/src$EXTRAS" \
+ && .venv/bin/pip uninstall --yes py-rattler
 
 FROM python:3.12-slim
 RUN useradd --system --uid 900 --create-home --home-dir /var/lib/objstore objstore
 WORKDIR /opt/objstore
 COPY --from=build /opt/objstore/.venv .venv
 COPY manage.py ./
-COPY core core
-COPY jobs jobs
-COPY tenants tenants
-COPY storage_nodes storage_nodes
-COPY buckets buckets
-COPY objects objects
-COPY workers workers
-COPY s3 s3
-COPY objstore_site objstore_site
-# The store's user writes nothing here: without this each process would compile everything again.
-RUN .venv/bin/python -m compileall -q buckets core jobs objects objstore_site s3 storage_nodes tenants workers
 ENV PATH=/opt/objstore/.venv/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
@@ -37,4 +29,4 @@ RUN install -d -o objstore -g objstore /var/lib/objstore/keys /var/lib/objstore/
     /var/lib/objstore/drives/node-1 /var/lib/objstore/drives/node-2 /var/lib/objstore/drives/node-3
 USER objstore
 EXPOSE 9000 9001 9091 9101
-CMD ["python", "-m", "objstore_site.serve", "gateway"]
+CMD ["objstore", "serve", "gateway"]

@@ -8,12 +8,10 @@ FIND_PYTHON = bash requirements/interpreter.sh
 PYTEST_WORKERS ?= 2
 # Tests run shuffled, the same way each time: what passed here is what passes elsewhere. Other numbers try other orders.
 TEST_SEED ?= 20261121
-# A test that fails is tried twice more, because other people's load can starve a two-core machine of
-# seconds; every rerun is printed as R with its traceback at the end (-rR) and is a bug to mend, not a pass to enjoy.
-PYTEST_FLAGS ?= -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --reruns 2 -rR --randomly-seed $(TEST_SEED)
+PYTEST_FLAGS ?= -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run test lint types format bench chaos clients conformance lock clean
+.PHONY: help venv venv-dev run test test-quick lint types format bench chaos clients conformance lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -37,7 +35,7 @@ $(VENV)/.installed-dev: $(STAMP) requirements/dev.txt
 	@touch $@
 
 run: venv ## Start the whole store on this machine (Ctrl-C stops it, a second run resumes it)
-	@exec $(PYTHON) -m objstore_site.local
+	@exec $(PYTHON) -m objstore_site.local $(ARGS)
 
 # What tests need beyond `make venv`, and a store does not: clients that are large, or want another botocore.
 $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clients-s3fs.txt
@@ -47,8 +45,11 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 	-@$(PYTHON) -m tests.clients.installed s5cmd
 	@touch $@
 
-test: $(VENV)/.installed-clients ## Run every test on real PostgreSQL and Redis; a rerun after a failure is printed and is a bug
+test: $(VENV)/.installed-clients ## Run every test on real PostgreSQL and Redis
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) $(TESTS)
+
+test-quick: venv ## The unit and architecture tests, without whole clusters (about 3 minutes)
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit
 
 lint: venv-dev ## Check format, style and the floors of the house
 	$(VENV)/bin/ruff format --check .
@@ -59,7 +60,7 @@ format: venv-dev ## Rewrite files in the house format and mend what can be mende
 	$(VENV)/bin/ruff format .
 	$(VENV)/bin/ruff check --fix .
 
-types: venv-dev ## mypy, strict on core, jobs, storage_nodes, objects, s3, workers
+types: venv-dev ## Strict mypy on every source package
 	$(VENV)/bin/mypy
 
 bench: venv ## Measure a store of its own; ARGS="--full", or ARGS=--yardsticks: beside s3rver and moto
@@ -80,5 +81,5 @@ lock: ## Resolve requirements/*.in afresh and pin the result
 	@bash requirements/lock.sh "$$($(FIND_PYTHON))"
 
 clean: ## Remove caches and .venv (never the store's data)
-	rm -rf $(VENV) .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
+	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 	find . -name __pycache__ -not -path './var/*' -prune -exec rm -rf {} +

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from django.db import IntegrityError, connection, transaction
 
+from buckets import default_policy
 from buckets.models import (
     DOCUMENT_KINDS,
     ENABLED,
@@ -54,7 +55,7 @@ def create(
     check_bucket_name(name)
     settings = {
         "region": region,
-        "storage_policy": storage_policy or config().coding.default_policy,
+        "storage_policy": storage_policy or default_policy.current(),
         "ack": ack or "fast",
         "object_lock": object_lock,
     }

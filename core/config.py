@@ -1,4 +1,4 @@
-"""The one typed configuration, read once from the environment. Nothing else reads it.
+"""The one typed configuration, read once from flags, the environment and a file.
 
 Every field is declared with its default as text, its meaning, and the variable that sets it: the
 name of section and field (`OBJSTORE_S3_PORT`), or the one given. `docs/configuration.md` is
@@ -16,11 +16,13 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import Field, dataclass, field, fields, replace
+from dataclasses import Field, dataclass, field, fields, is_dataclass, replace
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, get_type_hints
 
 from core import settings_text as text
+from core.config_sources import CONFIG_VARIABLE, RawValue, Setting, merge_sources
 from core.errors import ConfigurationError
 
 # A size no object reaches: `inline_from = never`.
@@ -34,7 +36,10 @@ def setting(
     kind: Callable[[str], object] | None = None,
     env: str | None = None,
 ) -> Any:
-    """A field of a section; `$home` in the default is the home directory."""
+    """A field of a section; `$home` in the default is the home directory.
+
+    A field whose name ends in `_s` is in seconds and also accepts units, such as `5m`.
+    """
     return field(metadata={"default": default, "doc": doc, "kind": kind, "env": env})
 
 
@@ -42,7 +47,7 @@ def setting(
 @dataclass(frozen=True, kw_only=True)
 class Database:
     """PostgreSQL, the metadata and the queue of record."""
-    url: str = setting("", "PostgreSQL to use; empty: `make run` starts one of its own under the home.", env="DATABASE_URL")
+    url: str = setting("", "PostgreSQL to use; empty: `objstore run` starts one of its own under the home.", env="DATABASE_URL")
     lookup_connections: int = setting("1", "Connections of one gateway worker for coalesced look-ups.", kind=text.positive)
     commit_connections: int = setting("1", "Connections of one gateway worker for commit batches.", kind=text.positive)
     waiting_connections: int = setting("1", "Connections of one gateway worker for commits that wait for a lock.", kind=text.positive)
@@ -57,7 +62,7 @@ class Database:
 @dataclass(frozen=True, kw_only=True)
 class Redis:
     """Redis: delivery of job ids; nothing that may not be lost."""
-    url: str = setting("", "Redis to use; empty: `make run` starts one of its own under the home.", env="REDIS_URL")
+    url: str = setting("", "Redis to use; empty: `objstore run` starts one of its own under the home.", env="REDIS_URL")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,7 +129,7 @@ class Nodes:
 @dataclass(frozen=True, kw_only=True)
 class Coding:
     """Storage policies and erasure coding."""
-    default_policy: str = setting("ec-6-3", "Storage policy of new buckets.")
+    default_policy: str = setting("ec-6-3", "Storage policy of new buckets. If unset, a store created with fewer than nine drives uses one that fits them.", kind=str.lower)
     inline_from: int = setting("8MiB", "Bodies from this size on are coded as they arrive; `never`: all are packed first; `0`: none.", kind=text.size_or_never)
     cell_size: int = setting("128KiB", "Bytes of a stripe on one drive.", kind=text.size_within("4KiB", "4MiB", step="4KiB"))
     segment_size: int = setting("64MiB", "Bytes of one segment.", kind=text.size_within("1MiB", "1GiB", step="4KiB"))
@@ -157,7 +162,7 @@ class Jobs:
     sweep_after_s: float = setting("60", "Jobs sent this long ago, and lost on the way, are sent again.", kind=text.positive_number)
     save_every_s: float = setting("5", "How often a running job saves its progress.", kind=text.positive_number)
     drive_timeout_s: float = setting("30", "How long background work waits for one read, write or flush of a drive on the same host.", kind=text.positive_number)
-    keep_days: int = setting("7", "Days finished jobs are kept.", kind=text.positive)
+    keep_days: int = setting("7", "Days finished jobs are kept.", kind=text.days)
     grace_s: float = setting("60", "How long replaced copies stay readable.", kind=text.number)
     compact_below: float = setting("0.6", "A coded segment of which less than this part is still in use is written anew.", kind=text.fraction)
     compact_after_s: float = setting("600", "Segments that changed less than this ago are not written anew for room.", kind=text.number)
@@ -184,14 +189,14 @@ class Limits:
 @dataclass(frozen=True, kw_only=True)
 class Logs:
     """Logs: JSON, one line per event."""
-    level: str = setting("info", "debug, info, warning or error.", kind=text.one_of("debug", "info", "warning", "error"))
+    level: str = setting("info", "debug, info, warning or error.", kind=text.log_level)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Cluster:
-    """What `make run` sets up on first start."""
-    nodes: int = setting("3", "Node daemons, each in a zone of its own.", kind=text.positive)
-    drives: int = setting("4", "Drives of each node.", kind=text.positive)
+    """What `objstore run` sets up on first start."""
+    nodes: int = setting("3", "Node daemons, each in a zone of its own. With drive paths there is one.", kind=text.positive)
+    drives: int = setting("4", "Drives of each node, unless drive paths are given.", kind=text.positive)
     tenant: str = setting("default", "Name of the first tenant.")
     access_key: str = setting("", "Access key of the first tenant's root; empty: one is made up.", env="OBJSTORE_ROOT_ACCESS_KEY")
     secret_key: str = setting("", "Secret of that key; empty: one is made up.", env="OBJSTORE_ROOT_SECRET_KEY")
@@ -227,44 +232,36 @@ class Config:
     logs: Logs
     cluster: Cluster
     proof: Proof
+    # The variable names of the settings that the user gave, in any way.
+    explicit: frozenset[str] = field(default=frozenset(), compare=False)
 
     @classmethod
     def from_env(cls, env: Mapping[str, str]) -> Config:
         """The configuration these variables describe; `ConfigurationError` lists all problems."""
-        problems = [f"{name}: no such setting" for name in _unknown(env)]
-        home = Path(env.get("OBJSTORE_HOME") or _home_field().metadata["default"])
-        home = home.expanduser().absolute()
-        sections = {
-            name: section(**_read_section(name, section, env, home, problems))
-            for name, section in SECTIONS.items()
-        }
-        if problems:
-            raise ConfigurationError("; ".join(problems))
-        return cls(home=home, **sections)
+        problems: list[str] = []
+        return _parse(merge_sources(settings(), env, {}, problems), problems)
 
 
 SECTIONS: dict[str, type[Any]] = {
-    name: hint for name, hint in get_type_hints(Config).items() if name != "home"
+    name: hint
+    for name, hint in get_type_hints(Config).items()
+    if isinstance(hint, type) and is_dataclass(hint)
 }
-
-
-@dataclass(frozen=True)
-class Setting:
-    """One line of the configuration page."""
-
-    section: str
-    name: str
-    env: str
-    default: str
-    doc: str
+_HINTS = {name: get_type_hints(section) for name, section in SECTIONS.items()}
 
 
 def settings() -> list[Setting]:
     """Every setting there is, in the order of declaration."""
     first = _home_field()
-    home = Setting("", "home", "OBJSTORE_HOME", first.metadata["default"], first.metadata["doc"])
+    home = Setting("", "home", "OBJSTORE_HOME", *_default_and_doc(first), Path)
     return [home] + [
-        Setting(section, one.name, variable(section, one), *_default_and_doc(one))
+        Setting(
+            section,
+            one.name,
+            variable(section, one),
+            *_default_and_doc(one),
+            _HINTS[section][one.name],
+        )
         for section, kind in SECTIONS.items()
         for one in fields(kind)
     ]
@@ -292,6 +289,25 @@ def install(new: Config) -> None:
     _current = new
 
 
+def apply_flags(flags: Mapping[str, RawValue]) -> None:
+    """Read the configuration with these flags, and export the result for child processes.
+
+    Children get values, not the file's name: one that restarts must agree with the others even if
+    the file was edited since. They run in another directory, so paths are made absolute.
+    """
+    problems: list[str] = []
+    values = merge_sources(settings(), os.environ, flags, problems)
+    loaded = _parse(values, problems)
+    install(loaded)
+    os.environ.pop(CONFIG_VARIABLE, None)
+    for one in settings():
+        if one.env in values:
+            is_path = one.value_type is Path
+            os.environ[one.env] = (
+                str(attrgetter(one.key)(loaded)) if is_path else values[one.env].text
+            )
+
+
 def default_environment(name: str, value: str) -> None:
     """Set a variable of another library where nobody set it."""
     os.environ.setdefault(name, value)
@@ -316,27 +332,39 @@ def override(new: Config | None = None, /, **sections: Mapping[str, object]) -> 
         _current = before
 
 
+def _parse(given: Mapping[str, RawValue], problems: list[str]) -> Config:
+    home = _read_home(given.get("OBJSTORE_HOME"))
+    sections = {
+        name: section(**_read_section(name, given, home, problems))
+        for name, section in SECTIONS.items()
+    }
+    if problems:
+        raise ConfigurationError("; ".join(problems))
+    return Config(home=home, explicit=frozenset(given), **sections)
+
+
+def _read_home(given: RawValue | None) -> Path:
+    raw = given.text if given else _home_field().metadata["default"]
+    # A store that already lives under a name with stray whitespace must not be left behind.
+    return text.path(raw if os.path.isdir(text.path(raw) / "keys") else raw.strip())
+
+
 def _read_section(
-    name: str, section: type[Any], env: Mapping[str, str], home: Path, problems: list[str]
+    name: str, given: Mapping[str, RawValue], home: Path, problems: list[str]
 ) -> dict[str, object]:
-    hints = get_type_hints(section)
     values: dict[str, object] = {}
-    for one in fields(section):
+    for one in fields(SECTIONS[name]):
         key = variable(name, one)
-        given = env.get(key)
-        raw = one.metadata["default"] if given is None else given.strip()
-        parse = one.metadata["kind"] or text.BY_TYPE[hints[one.name]]
+        source = given.get(key, RawValue(one.metadata["default"], key))
+        raw = source.text.strip()
+        parse = one.metadata["kind"] or text.BY_TYPE[_HINTS[name][one.name]]
         try:
-            values[one.name] = parse(raw.replace("$home", str(home)))
+            plain = text.without_time_units(raw) if one.name.endswith("_s") else raw
+            values[one.name] = parse(plain.replace("$home", str(home)))
         except ValueError as why:
-            problems.append(f"{key}={raw!r}: {why}")
+            problems.append(f"{source.origin}={raw[:80]!r}: {why}")
             values[one.name] = None
     return values
-
-
-def _unknown(env: Mapping[str, str]) -> list[str]:
-    known = {one.env for one in settings()}
-    return sorted(name for name in env if name.startswith("OBJSTORE_") and name not in known)
 
 
 def _home_field() -> Field[Any]:

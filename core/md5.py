@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ctypes
 import hashlib
+import importlib.util
 import math
 import mmap
 import os
@@ -114,6 +115,8 @@ def kernel() -> Kernel:
 
     `Unusable`, with the reason, where that cannot be.
     """
+    if importlib.util.find_spec("llvmlite") is None:
+        raise Unusable("the optional extra fast-md5 (llvmlite) is not installed")
     try:
         compiled = subprocess.run(
             [sys.executable, "-m", "core.md5_kernel"],

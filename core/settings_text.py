@@ -7,12 +7,29 @@ from __future__ import annotations
 
 import math
 import os
+import re
 from collections.abc import Callable
+from fractions import Fraction
 from pathlib import Path
 from urllib.parse import urlsplit
 
 NEVER = 1 << 62
-_UNITS = {"b": 1, "kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40}
+_DECIMAL = r"(\d{1,30}(?:\.\d{1,30})?|\.\d{1,30})"
+_SIZE = re.compile(rf"{_DECIMAL}\s*(?:([kmgtp])i?)?(?:b|bytes?)?")
+_DURATION_PART = re.compile(rf"{_DECIMAL}\s*([a-z]+)\s*")
+_DAY_S = 86400
+_UNIT_SECONDS = {
+    name: Fraction(seconds)
+    for names, seconds in {
+        "ms msec millisecond milliseconds": "0.001",
+        "s sec secs second seconds": "1",
+        "m min mins minute minutes": "60",
+        "h hr hrs hour hours": "3600",
+        "d day days": "86400",
+        "w week weeks": "604800",
+    }.items()
+    for name in names.split()
+}
 
 
 def string(raw: str) -> str:
@@ -35,6 +52,7 @@ def positive(raw: str) -> int:
 
 def origin(raw: str) -> str:
     """Scheme, host and port of a URL, or nothing."""
+    raw = raw.removesuffix("/")
     parts = urlsplit(raw)
     if raw and (parts.scheme not in ("http", "https") or raw != f"{parts.scheme}://{parts.netloc}"):
         raise ValueError("not of the form https://HOST")
@@ -49,7 +67,7 @@ def port(raw: str) -> int:
 
 
 def count_or_half_the_cores(raw: str) -> int:
-    return max(1, len(os.sched_getaffinity(0)) // 2) if raw == "auto" else positive(raw)
+    return max(1, len(os.sched_getaffinity(0)) // 2) if raw.lower() == "auto" else positive(raw)
 
 
 def number(raw: str) -> float:
@@ -70,20 +88,34 @@ def positive_number(raw: str) -> float:
 
 
 def fraction(raw: str) -> float:
-    value = number(raw)
+    value = number(raw[:-1]) / 100 if raw.endswith("%") else number(raw)
     if value > 1:
         raise ValueError("must lie between 0 and 1")
     return value
 
 
+def without_time_units(raw: str, *, unit_s: int = 1) -> str:
+    """`90s` or `1m30s` as a plain number of `unit_s`; a plain number stays as it is."""
+    lowered = raw.lower()
+    if not lowered[-1:].isalpha():
+        return raw
+    parts = _DURATION_PART.findall(lowered)
+    if _DURATION_PART.sub("", lowered) or any(unit not in _UNIT_SECONDS for _, unit in parts):
+        raise ValueError("not a duration such as 500ms, 30s, 5m, 1h30m, 7d")
+    total = Fraction(sum(Fraction(amount) * _UNIT_SECONDS[unit] for amount, unit in parts), unit_s)
+    return str(total if total.denominator == 1 else float(total))
+
+
+def days(raw: str) -> int:
+    return positive(without_time_units(raw, unit_s=_DAY_S))
+
+
 def size(raw: str) -> int:
-    """`8MiB`, `128KiB`, `4096`."""
-    lowered = raw.strip().lower()
-    digits = lowered.rstrip("abcdefghijklmnopqrstuvwxyz ")
-    unit = lowered[len(digits) :].strip() or "b"
-    if unit not in _UNITS or not digits.isdigit():
-        raise ValueError("not a size such as 4096, 128KiB, 8MiB, 2GiB")
-    return int(digits) * _UNITS[unit]
+    """`4096`, `8MB`, `8Mi`, `1.5GiB`. All units are powers of 1024, as in the AWS CLI."""
+    match = _SIZE.fullmatch(raw.strip().lower())
+    if match is None or ("." in match[1] and not match[2]):
+        raise ValueError("not a size such as 4096, 128KiB, 8MB, 1.5GiB")
+    return int(Fraction(match[1]) * 1024 ** "bkmgtp".index(match[2] or "b"))
 
 
 def size_within(least: str, most: str, *, step: str = "1") -> Callable[[str], int]:
@@ -115,7 +147,7 @@ def boolean(raw: str) -> bool:
 def path(raw: str) -> Path:
     if not raw:
         raise ValueError("a path is needed")
-    return Path(raw).expanduser().absolute()
+    return Path(os.path.expanduser(raw)).absolute()
 
 
 def words(raw: str) -> tuple[str, ...]:
@@ -129,6 +161,10 @@ def one_of(*allowed: str) -> Callable[[str], str]:
         return raw.lower()
 
     return parse
+
+
+def log_level(raw: str) -> str:
+    return one_of("debug", "info", "warning", "error")("warning" if raw.lower() == "warn" else raw)
 
 
 BY_TYPE: dict[object, Callable[[str], object]] = {

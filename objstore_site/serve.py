@@ -1,4 +1,4 @@
-"""Every process of the store, started singly: `python -m objstore_site.serve ROLE`.
+"""Every process of the store, started singly: `objstore serve ROLE`.
 
 Here: what each role is made of and how it is set up; the local runner, compose and systemd all
 start processes through this. Not here: what the roles do.
@@ -18,8 +18,9 @@ from typing import Any
 
 from core import logs
 from core.config import config, default_environment
+from core.config_flags import consume_flags, settings_parser
 from core.errors import ConfigurationError
-from objstore_site.local.home import local_drives
+from objstore_site.local.drives import node_drives
 from objstore_site.running import reach_running_store
 from objstore_site.usable import refuse_unusable_settings
 
@@ -46,7 +47,7 @@ def node(arguments: argparse.Namespace) -> None:
     settings = config().nodes
     port = settings.port + arguments.number - 1
     name = arguments.name or f"node-{arguments.number}"
-    drives = arguments.drives or map(str, local_drives(arguments.number))
+    drives = arguments.drives or map(str, node_drives(config(), arguments.number))
     _become("storage_nodes.node", "--node", name, "--port", str(port), "--drives", *drives)
 
 
@@ -69,7 +70,7 @@ def beat(arguments: argparse.Namespace) -> None:
 def dispatcher(arguments: argparse.Namespace) -> None:
     """Takes due job rows to Celery, and looks after nodes and drives."""
     os.nice(BACKGROUND_NICE // 2)
-    _become("manage", "dispatch")
+    _become("objstore_site.manage", "dispatch")
 
 
 def metrics(arguments: argparse.Namespace) -> None:
@@ -85,9 +86,11 @@ ROLES: dict[str, Callable[[argparse.Namespace], None]] = {
 
 def main(argv: Sequence[str] | None = None) -> None:
     """Start one role; what cannot be used is one sentence and exit code 1."""
-    arguments = _parser().parse_args(argv)
+    given = list(sys.argv[1:] if argv is None else argv)
+    arguments = _parser().parse_args(settings_parser().parse_known_args(given)[1])
     default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
     try:
+        consume_flags(given)
         reach_running_store()
         # Roles that become another program, or fork workers, hand the addresses on.
         default_environment("DATABASE_URL", config().database.url)
@@ -100,7 +103,11 @@ def main(argv: Sequence[str] | None = None) -> None:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="python -m objstore_site.serve", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="objstore serve",
+        description="Start one process of a cluster.",
+        epilog="Every role also takes the settings flags that `objstore --help` lists.",
+    )
     roles = parser.add_subparsers(dest="role", required=True)
     for name, role in ROLES.items():
         one = roles.add_parser(name, help=role.__doc__)
@@ -121,6 +128,8 @@ def _module(name: str) -> Any:
 
 
 def _celery(command: str, *options: str) -> None:
+    # Loaded first: Celery would prefer packages of the same names in the working directory.
+    _module("celery")
     level = config().logs.level
     _become("celery", "--quiet", "-A", "objstore_site", command, "--loglevel", level, *options)
 

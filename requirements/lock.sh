@@ -9,10 +9,11 @@ scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
 "$python" -m venv "$scratch/venv"
 pip="$scratch/venv/bin/pip"
+"$pip" uninstall --quiet --yes setuptools
 : > "$scratch/have"
 for name in base test clients dev; do
     "$pip" install --quiet --prefer-binary -c "$scratch/have" -r "$name.in"
-    "$pip" freeze --exclude pip --exclude setuptools | sort -f > "$scratch/now"
+    "$pip" freeze --all --exclude pip | sort -f > "$scratch/now"
     {
         echo "# Pinned by \`make lock\` from $name.in: do not edit by hand."
         comm -13 <(sort "$scratch/have") <(sort "$scratch/now") | sort -f | grep -v '^async-timeout=='

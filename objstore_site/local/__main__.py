@@ -1,12 +1,15 @@
-"""`make run`."""
+"""`objstore run`, which is also `make run`."""
 
 from __future__ import annotations
 
+import argparse
 import errno
 import importlib
 import sys
 
-from core.config import config
+from core.config import apply_flags, config
+from core.config_flags import consume_flags, settings_parser
+from core.config_sources import RawValue
 from core.errors import ConfigurationError
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
@@ -15,15 +18,19 @@ from objstore_site.local.terminal import Terminal
 def main() -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
+    arguments = _parser().parse_intermixed_args()
     try:
+        consume_flags(sys.argv[1:])
+        _default_empty_hosts()
         # Loaded here, where a package that is not installed can be named in a sentence.
-        importlib.import_module("objstore_site.local.runner").run(config(), terminal)
+        runner = importlib.import_module("objstore_site.local.runner")
+        runner.run(config(), terminal, arguments.drives)
     except Complaint as why:
         terminal.complain(str(why))
     except ConfigurationError as why:
         terminal.complain(f"The configuration cannot be used: {why.message}")
     except ModuleNotFoundError as why:
-        terminal.complain(f"The Python package {why.name} is missing. `make venv` installs it.")
+        terminal.complain(f"The Python package {why.name} is missing. Install objstore again.")
     except OSError as why:
         terminal.complain(_sentence(why))
     except RuntimeError as why:
@@ -31,6 +38,30 @@ def main() -> int:
     else:
         return 0
     return 1
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="objstore run",
+        usage="objstore run [OPTION ...] [DRIVE_PATH ...]",
+        description="Start a whole store on this machine. Ctrl-C stops it.",
+        parents=[settings_parser()],
+        allow_abbrev=False,
+    )
+    parser.add_argument(
+        "drives",
+        nargs="*",
+        metavar="DRIVE_PATH",
+        help="One directory per disk, empty at first; remembered for later starts."
+        " Default: twelve directories in the home.",
+    )
+    return parser
+
+
+def _default_empty_hosts() -> None:
+    """The runner connects to these hosts itself, so an empty one cannot mean every interface."""
+    hosts = {"OBJSTORE_S3_HOST": config().s3.host, "OBJSTORE_NODES_HOST": config().nodes.host}
+    apply_flags({name: RawValue("127.0.0.1", name) for name, host in hosts.items() if not host})
 
 
 def _sentence(why: OSError) -> str:

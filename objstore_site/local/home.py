@@ -15,7 +15,7 @@ import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from core.config import Nodes, config
+from core.config import Nodes
 from objstore_site.local.complaint import Complaint
 
 # Starting needs room for a database, its log and a few drives' first files.
@@ -51,6 +51,11 @@ class Home:
     def credentials(self) -> Path:
         """The first key and the admin's password."""
         return self.path / "credentials.json"
+
+    @property
+    def durability(self) -> Path:
+        """What the store survives: written by `prepare_store` for the start banner."""
+        return self.run / "durability.txt"
 
     def prepare(self) -> None:
         """Make the tree; one sentence when it cannot be used."""
@@ -109,9 +114,3 @@ class Home:
         if found.st_uid != os.geteuid() or not stat.S_ISDIR(found.st_mode):
             raise Complaint(f"{short} belongs to somebody else; set OBJSTORE_HOME to a short path.")
         return short
-
-
-def local_drives(number: int) -> list[Path]:
-    """The directories that stand for drives of node `number` of this home."""
-    node_home = config().home / "drives" / f"node-{number}"
-    return [node_home / f"drive-{i}" for i in range(1, config().cluster.drives + 1)]

@@ -5,6 +5,7 @@ Here: the list, in the order of starting. Not here: starting anything.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from core.config import Config, environment
@@ -16,6 +17,7 @@ from objstore_site.local.marks import MARK
 from objstore_site.running import Servers
 from objstore_site.safety import JOURNAL_WORKERS
 
+# The directory that holds our packages: the checkout, or site-packages.
 REPOSITORY = Path(__file__).resolve().parent.parent.parent
 # glibc keeps freed memory in an arena per thread, and what large bodies leave there makes a process
 # grow without end. Gateways and workers, which need their buffers again at once, then keep more of
@@ -43,11 +45,13 @@ class Plan:
         )
         self.fork_server = ForkServer(self._fresh, home.logs / "fork-server.log")
 
-    def preparing(self) -> Child:
+    def preparing(self, drives: Sequence[Path]) -> Child:
         """Migrations, nodes and drives, the first tenant and the admin; it ends when all is
         there.
         """
-        command = ["manage", "prepare_store", "--nodes"]
+        command = ["objstore_site.manage", "prepare_store", "--nodes"]
+        if drives:
+            command += ["--drives", *map(str, drives)]
         return Child("prepare", command, self.fork_server, self._home.logs / "prepare.log", DOORS)
 
     def nodes(self) -> list[Child]:

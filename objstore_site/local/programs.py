@@ -9,6 +9,7 @@ directory opens only with the major version of PostgreSQL that made it.
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
@@ -24,6 +25,9 @@ POSTGRESQL = 16
 PACKAGES = (f"postgresql {POSTGRESQL}.*", "redis-server 8.*")
 # Who changes the packages changes this name, too: other stores of this clone may run from it.
 FETCHED = Path(sys.prefix) / "servers"
+if not FETCHED.exists() and (sys.prefix == sys.base_prefix or not os.access(sys.prefix, os.W_OK)):
+    # Installed outside a virtual environment, or by another user.
+    FETCHED = Path(os.path.expanduser("~/.local/share/objstore/servers"))
 FETCHED_WITHIN_S = 900
 ATTEMPTS = 3
 

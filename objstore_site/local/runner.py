@@ -14,7 +14,9 @@ import signal
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from pathlib import Path
 from time import monotonic
 from types import FrameType
 
@@ -23,6 +25,7 @@ from objstore_site import safety
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint
+from objstore_site.local.drives import remembered_drives, validate_drives
 from objstore_site.local.home import Home
 from objstore_site.local.plan import Plan
 from objstore_site.local.ports import refuse_taken_ports
@@ -46,8 +49,9 @@ class StopRequested(BaseException):
 class Runner:
     """One run of one store."""
 
-    def __init__(self, config: Config, terminal: Terminal) -> None:
+    def __init__(self, config: Config, terminal: Terminal, drives: Sequence[Path]) -> None:
         self.config = config
+        self.drives = drives
         self.terminal = terminal
         self.home = Home(config.home)
         self.servers: LocalServers | None = None
@@ -90,12 +94,12 @@ class Runner:
 
         nodes = plan.nodes()
         # Nodes want the key and the drives that the first preparation makes; later they need not
-        # wait.
-        is_first_start = not self.config.nodes.key_file.exists()
-        if not is_first_start:
+        # wait, unless the drives may change.
+        nodes_wait = bool(self.drives) or not self.config.nodes.key_file.exists()
+        if not nodes_wait:
             self._launch(nodes)
-        self._prepare_database(plan.preparing())
-        if is_first_start:
+        self._prepare_database(plan.preparing(self.drives))
+        if nodes_wait:
             self._launch(nodes)
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._launch(plan.doors())
@@ -104,8 +108,15 @@ class Runner:
         self._launch(plan.background())
         terminal.step("background", "worker, beat, console and metrics started")
         found = credentials.read(home.credentials)
-        terminal.summary(self.config, found, servers=self.servers.described())
-        if shortage := home.lacks_room(self.config.nodes):
+        paths = remembered_drives(home.path)
+        terminal.summary(
+            self.config,
+            found,
+            servers=self.servers.described(),
+            drives=paths,
+            durability=home.durability.read_text(),
+        )
+        if not paths and (shortage := home.lacks_room(self.config.nodes)):
             terminal.say(shortage)
 
     def _end_orphans(self) -> None:
@@ -200,7 +211,7 @@ class Runner:
         # Nothing of ours may stay, whatever became of its parent.
         marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
         if self.children:
-            self.terminal.say("Stopped. `make run` carries on with the same data.")
+            self.terminal.say("Stopped. The next start continues with the same data.")
 
     def _finish(self, group: list[Child]) -> None:
         deadline = monotonic() + STOP_WITHIN_S
@@ -234,14 +245,17 @@ class Runner:
             os.read(self._wakeup, 4096)
 
 
-def run(config: Config, terminal: Terminal) -> None:
+def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ()) -> None:
     """Check what was given, then run."""
+    drives = validate_drives(config.home, drive_arguments)
+    if drives or remembered_drives(config.home):
+        config = replace(config, cluster=replace(config.cluster, nodes=1))
     refuse_unusable_settings(config)
     if config.database.url:
         safety.refuse_unsafe_database(config)
     if config.redis.url:
         safety.refuse_absent_redis(config)
-    Runner(config, terminal).run()
+    Runner(config, terminal, drives).run()
 
 
 def _unready(url: str) -> str:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic
@@ -30,47 +31,59 @@ class Terminal:
         """Why it does not go on."""
         print(f"objstore: {text}", file=sys.stderr, flush=True)
 
-    def summary(self, config: Config, credentials: Mapping[str, str], *, servers: str) -> None:
-        """Where everything is, the key, and what to try."""
-        endpoint = credentials["endpoint"]
-        nodes = config.nodes
-        tenant, told = config.cluster.tenant, credentials["admin_password"]
+    def summary(
+        self,
+        config: Config,
+        credentials: Mapping[str, str],
+        *,
+        servers: str,
+        drives: Sequence[Path],
+        durability: str,
+    ) -> None:
+        """Where everything is, the key, what the store survives, and what to try."""
+        endpoint, told = credentials["endpoint"], credentials["admin_password"]
         password = f"password {told}" if told else "with the password chosen in the console"
-        first, last = nodes.port, nodes.port + config.cluster.nodes - 1
+        console = f"http://{reachable(config.console.host)}:{config.console.port}/admin/"
+        cluster, port = config.cluster, config.nodes.port
+        if drives:
+            nodes = f"one on port {port}, with {', '.join(map(_short, drives))}"
+        else:
+            nodes = f"{cluster.nodes} zones with {cluster.drives} drives each, ports {port}-{port + cluster.nodes - 1}"
+        if Path(sys.argv[0]).name == "objstore":
+            aws, manage = "aws", "objstore"
+        else:
+            aws, manage = ".venv/bin/aws", ".venv/bin/python manage.py"
+        if "OBJSTORE_HOME" in config.explicit:
+            manage += f" --home {shlex.quote(str(config.home))}"
+        key, secret = credentials["access_key"], credentials["secret_key"]
+        no_key = f"none known here: {manage} key create --tenant {cluster.tenant}"
+        login = f"AWS_ACCESS_KEY_ID={shlex.quote(key or '...')} AWS_SECRET_ACCESS_KEY={shlex.quote(secret or '...')}"
         self._line(
             f"""
 objstore is ready after {self._seconds()}.
 
   S3         {endpoint}
-  console    http://{reachable(config.console.host)}:{config.console.port}/admin/    user admin, {
-                password
-            }
+  console    {console}    user admin, {password}
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
-  nodes      {config.cluster.nodes} zones with {config.cluster.drives} drives each, ports {first}-{
-                last
-            }
+  nodes      {nodes}
   servers    {servers}
   home       {config.home}    logs in {_short(config.home / "logs")}, key in credentials.json
 
-  access key {
-                credentials["access_key"]
-                or f"none known here: manage.py key create --tenant {tenant}"
-            }
-  secret key {credentials["secret_key"]}
+  access key {key or no_key}
+  secret key {secret}
 
-The drives are directories on one disk: the store survives the loss of drives, not of that disk.
+{durability}
+Back up {_short(config.crypto.master_key_file.parent)}: with it, a lost database can be rebuilt from the drives.
 
 Try, in another terminal:
 
-  export AWS_ACCESS_KEY_ID={credentials["access_key"] or "..."} AWS_SECRET_ACCESS_KEY={
-                credentials["secret_key"] or "..."
-            } AWS_DEFAULT_REGION={config.s3.region}
-  .venv/bin/aws --endpoint-url {endpoint} s3 mb s3://photos
-  .venv/bin/aws --endpoint-url {endpoint} s3 cp README.md s3://photos/
-  .venv/bin/aws --endpoint-url {endpoint} s3 ls s3://photos
-  .venv/bin/python manage.py cluster status
+  export {login} AWS_DEFAULT_REGION={config.s3.region}
+  {aws} --endpoint-url {endpoint} s3 mb s3://photos
+  echo hello | {aws} --endpoint-url {endpoint} s3 cp - s3://photos/hello.txt
+  {aws} --endpoint-url {endpoint} s3 ls s3://photos
+  {manage} cluster status
 
-Ctrl-C stops everything; `make run` carries on with the same data.
+Ctrl-C stops everything; the next start continues with the same data.
 """
         )
 

@@ -64,6 +64,9 @@ class LocalStore:
 
     def __init__(self, home: Path, settings: Mapping[str, str] = SMALL) -> None:
         self.home = home
+        self.run_command = [sys.executable, "-m", "objstore_site.local"]
+        self.manage_command = [sys.executable, "manage.py"]
+        self.directory = REPOSITORY
         self._settings = dict(settings)
         self._runner: subprocess.Popen[bytes] | None = None
         self._ports = free_ports(8)
@@ -81,8 +84,8 @@ class LocalStore:
         self.home.mkdir(parents=True, exist_ok=True)
         with (self.home / "runner.log").open("ab") as log:
             self._runner = subprocess.Popen(
-                [sys.executable, "-m", "objstore_site.local"],
-                cwd=REPOSITORY,
+                self.run_command,
+                cwd=self.directory,
                 env=self.environment(),
                 stdout=log,
                 stderr=subprocess.STDOUT,
@@ -153,8 +156,8 @@ class LocalStore:
     def command(self, *arguments: str, within_s: float = 120.0) -> subprocess.CompletedProcess[str]:
         """A management command of this store, however it ends."""
         return subprocess.run(
-            [sys.executable, "manage.py", *arguments],
-            cwd=REPOSITORY,
+            [*self.manage_command, *arguments],
+            cwd=self.directory,
             env=self.environment(),
             capture_output=True,
             text=True,

@@ -13,16 +13,20 @@ from typing import Any
 
 from django.contrib.auth.models import User
 from django.core.management import call_command
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import BaseCommand, CommandParser
 from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
+from buckets import default_policy
 from core.config import Config, config
 from jobs import partitions
 from objstore_site import functions
 from objstore_site.local import credentials
-from objstore_site.local.home import Home, local_drives
-from storage_nodes import registration
+from objstore_site.local.drives import validate_drives
+from objstore_site.local.durability import describe_durability
+from objstore_site.local.home import Home
+from objstore_site.local.nodes import register_nodes
+from storage_nodes.policy import policy
 from tenants import accounts
 from tenants import credentials as keys
 from tenants.keyring import keyring
@@ -46,6 +50,13 @@ class Command(BaseCommand):
             help="register the nodes and drives of this home; others: manage.py cluster register",
         )
         parser.add_argument(
+            "--drives",
+            nargs="+",
+            default=[],
+            metavar="PATH",
+            help="register one node with these drives, and remember them in the home",
+        )
+        parser.add_argument(
             "--node-address",
             metavar="URL",
             help="where others reach node {number}, which listens on {port}",
@@ -54,13 +65,19 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         current = config()
         home = Home(current.home)
+        paths = validate_drives(current.home, options["drives"])
         _migrate()
+        default_policy.restore()
         _prepare_today()
         keyring().prepare()
         credentials.make_secret_key(current)
         address = options["node_address"] or f"http://{current.nodes.host}:{{port}}"
-        if options["nodes"]:
-            _register_nodes(current, address)
+        if options["nodes"] or paths:
+            home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
+            devices = register_nodes(current, address, paths, actor=ACTOR)
+            home.durability.write_text(
+                describe_durability(policy(default_policy.current()), devices)
+            )
         known = credentials.read(home.credentials)
         access_key, secret_key = _first_key(current, known)
         password, hashed = _admin(current, known)
@@ -91,28 +108,6 @@ def _prepare_today() -> None:
         # In use, it is that of a store that runs, whose `partitions` job makes them.
         with suppress(OperationalError):
             partitions.prepare(table)
-
-
-def _register_nodes(current: Config, address: str) -> None:
-    """Each node in a zone of its own, or where an operator has put it: what `serve node --number N`
-    will be.
-    """
-    nodes = current.nodes
-    names = {number: f"node-{number}" for number in range(1, current.cluster.nodes + 1)}
-    for number, name in names.items():  # all of them before any is changed
-        if registration.is_elsewhere(name, local_drives(number)):
-            raise CommandError(
-                f"The database knows {name} with other drives: it is that of another home. Give"
-                " this one a database of its own, or add its node with manage.py cluster register."
-            )
-    for number, name in names.items():
-        registration.register_node(
-            zone=registration.zone_of(name) or f"zone-{number}",
-            name=name,
-            address=address.format(number=number, port=nodes.port + number - 1),
-            socket=(nodes.socket_dir / f"{name}.sock").absolute(),
-            drives=local_drives(number),
-        )
 
 
 def _first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:

@@ -7,6 +7,7 @@ home's own embedded PostgreSQL is started for as long as it takes; `make run` th
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from dataclasses import asdict
@@ -16,10 +17,12 @@ from typing import Any
 from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from buckets import default_policy
 from core.config import config, environment
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
 from objstore_site.local.complaint import Complaint
+from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
 from objstore_site.rebuild.rebuilding import rebuild
@@ -64,6 +67,7 @@ class Command(BaseCommand):
                 accept_gaps=options["accept_gaps"],
                 without_keys=options["without_keys"],
             )
+            default_policy.restore()
         except StoreError as why:
             raise CommandError(why.message) from None
         except Complaint as why:
@@ -93,8 +97,9 @@ class Command(BaseCommand):
 
 
 def home_drives(home: Path) -> list[Path]:
-    """Every drive below a home, whichever nodes it has now."""
-    found = sorted(path.parent for path in (home / "drives").glob(f"*/*/{IDENTITY}"))
+    """Every drive of a home, whichever nodes it has now."""
+    found = [path for path in remembered_drives(home) if os.path.exists(path / IDENTITY)]
+    found = found or sorted(path.parent for path in (home / "drives").glob(f"*/*/{IDENTITY}"))
     if not found:
         raise ConfigurationError(
             f"There are no drives below {home / 'drives'}; name them: --drive."

@@ -82,7 +82,12 @@ def test_all_problems_are_named_together() -> None:
         ("OBJSTORE_CODING_CELL_SIZE", "5000"),
         ("OBJSTORE_CODING_SEGMENT_SIZE", "8GiB"),
         ("OBJSTORE_LIMITS_PUT_BYTES", "0"),
-        ("OBJSTORE_CRYPTO_MASTER_KEY_FILE", ""),
+        ("OBJSTORE_CACHES_BODIES", "1,5GiB"),
+        ("OBJSTORE_CACHES_BODIES", "1.5"),
+        ("OBJSTORE_PACKING_LAG_S", "-1s"),
+        ("OBJSTORE_PACKING_LAG_S", "1,5s"),
+        ("OBJSTORE_PACKING_LAG_S", "2 months"),
+        ("OBJSTORE_JOBS_KEEP_DAYS", "36h"),
     ],
 )
 def test_a_value_out_of_bounds_is_refused(name: str, value: str) -> None:

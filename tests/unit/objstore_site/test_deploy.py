@@ -1,4 +1,4 @@
-"""Containers and units start what exists, and copy what is imported."""
+"""Containers and units start what exists."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import yaml
 from core.config import settings
 from objstore_site.local import plan
 from objstore_site.serve import ROLES
-from tests.support.repository import PACKAGES, REPOSITORY
+from tests.support.repository import REPOSITORY
 
 COMPOSE = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())
 UNITS = REPOSITORY / "deploy" / "systemd"
@@ -48,12 +48,6 @@ def test_every_volume_is_declared() -> None:
     }
 
     assert used == set(COMPOSE["volumes"])
-
-
-def test_the_image_holds_every_package() -> None:
-    copied = re.findall(r"^COPY (\w+) \1$", (REPOSITORY / "Dockerfile").read_text(), re.M)
-
-    assert set(copied) == set(PACKAGES)
 
 
 def test_the_units_the_readme_enables_start_every_role_and_the_journal_apart() -> None:

@@ -1,0 +1,51 @@
+"""The `objstore` command: dispatches to the local runner, one role, or a management command."""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import importlib.metadata
+import sys
+
+from core.config_flags import settings_parser
+
+# Imported on demand, so that a storage node does not load Django.
+_MODULES = {"run": "objstore_site.local.__main__", "serve": "objstore_site.serve"}
+_DESCRIPTION = """\
+A distributed, S3-compatible object store.
+
+commands:
+  run [DRIVE_PATH ...]  start a whole store on this machine
+  serve ROLE            start one process of a cluster
+  tenant, user, key     manage accounts and access keys
+  bucket, drive, jobs   inspect and change buckets, drives and background jobs
+  cluster               show status, register nodes, verify data
+  rebuild               restore a lost database from the drives
+  help                  list all management commands
+
+`objstore COMMAND --help` describes a command."""
+
+
+def main() -> int:
+    """Run the command that `sys.argv` names and return its exit code."""
+    parser = argparse.ArgumentParser(
+        prog="objstore",
+        usage="objstore COMMAND [ARGUMENT ...]",
+        description=_DESCRIPTION,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        parents=[settings_parser()],
+        allow_abbrev=False,
+    )
+    parser.add_argument("--version", action="store_true", help="show the version and exit")
+    parser.add_argument("command", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if arguments.version or arguments.command == ["version"]:
+        sys.stdout.write(f"objstore {importlib.metadata.version('objstore')}\n")
+        return 0
+    if not arguments.command:
+        parser.print_help()
+        return 0
+    name = arguments.command[0]
+    if name in _MODULES:
+        del sys.argv[-len(arguments.command)]
+    return importlib.import_module(_MODULES.get(name, "objstore_site.manage")).main() or 0

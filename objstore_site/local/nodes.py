@@ -1,0 +1,89 @@
+"""Registers the nodes and drives of this home in the database."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from uuid import UUID
+
+from django.core.management.base import CommandError
+from django.db import transaction
+
+from buckets import default_policy
+from core.config import Config
+from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
+from storage_nodes import registration
+from storage_nodes.models import Drive
+from storage_nodes.node.disk import OwnedFd
+from storage_nodes.node.identity import DriveRefused, read_identity
+from storage_nodes.node.keyfile import load_or_create
+
+
+def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor: str) -> list[int]:
+    """Register all nodes or none, and return the device number of each usable drive.
+
+    `paths`, if any, replace the remembered ones. A new store gets a default policy that fits.
+    """
+    layout = {1: list(paths)} if paths else _current_layout(config)
+    for number, drives in layout.items():
+        if registration.is_elsewhere(f"node-{number}", drives):
+            raise CommandError(
+                f"The database knows node-{number} with other drives. Name those drives or, if it"
+                " belongs to another home, give this one a database of its own or add its node"
+                " with `objstore cluster register`."
+            )
+    if paths:
+        _refuse_omitted_drives(paths, config)
+    present: list[int] = []
+    with transaction.atomic():
+        is_new_store = not Drive.objects.exists()
+        for number, drives in layout.items():
+            name = f"node-{number}"
+            present += registration.register_node(
+                zone=registration.zone_of(name) or f"zone-{number}",
+                name=name,
+                address=address.format(number=number, port=config.nodes.port + number - 1),
+                socket=(config.nodes.socket_dir / f"{name}.sock").absolute(),
+                drives=drives,
+            ).drives.values()
+        if is_new_store:
+            default_policy.choose(len(present), actor=actor)
+        if paths:
+            remember_drives(config.home, paths)
+    unusable = [Drive.State.REMOVED, Drive.State.FENCED]
+    usable = Drive.objects.filter(pk__in=present).exclude(state__in=unusable)
+    return [drive.device or 0 for drive in usable]
+
+
+def _current_layout(config: Config) -> dict[int, list[Path]]:
+    if remembered := remembered_drives(config.home):
+        # The empty mount point of a removed disk becomes a drive only when it is named again.
+        rows = Drive.objects.filter(node__name="node-1", state=Drive.State.REMOVED)
+        removed = {Path(drive.path) for drive in rows} - _paths_in_use()
+        return {1: [path for path in remembered if path not in removed]}
+    return {number: node_drives(config, number) for number in range(1, config.cluster.nodes + 1)}
+
+
+def _paths_in_use() -> set[Path]:
+    rows = Drive.objects.filter(node__name="node-1").exclude(state=Drive.State.REMOVED)
+    return {Path(drive.path) for drive in rows}
+
+
+def _drive_ids(paths: Sequence[Path], config: Config) -> Iterator[UUID]:
+    cluster = load_or_create(config.nodes.key_file).cluster
+    for path in paths:
+        with suppress(OSError, DriveRefused):
+            root = OwnedFd(os.open(path, os.O_RDONLY | os.O_DIRECTORY))
+            yield read_identity(root.fd, cluster).drive
+
+
+def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
+    # A drive is named by its old path or, at a new mount point, found by its identity.
+    moved = Drive.objects.filter(uuid__in=list(_drive_ids(paths, config)))
+    if omitted := _paths_in_use() - set(paths) - {Path(drive.path) for drive in moved}:
+        raise CommandError(
+            f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or none;"
+            " to give one up, run `objstore drive remove` first."
+        )

@@ -1,0 +1,55 @@
+"""Commands of the store. They reach the running store of `$OBJSTORE_HOME` (default `./var`) by
+themselves.
+"""
+
+import sys
+
+import django
+from django.core.management import execute_from_command_line, get_commands
+from django.db.utils import OperationalError
+
+from core.config import config, default_environment
+from core.config_flags import consume_flags
+from core.errors import ConfigurationError
+from objstore_site.running import reach_running_store
+
+# What needs no database.
+OFFLINE = {
+    "help", "check", "makemigrations", "diffsettings", "collectstatic", "findstatic",
+    "s3_compatibility",
+}  # fmt: skip
+# What is for a store that does not run: it brings its own database.
+STOPPED = {"rebuild"}
+
+
+def main() -> None:
+    """Run one command; a store that cannot be reached is one sentence, not a traceback."""
+    default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
+    try:
+        sys.argv[1:] = consume_flags(sys.argv[1:])
+        if not STOPPED & set(sys.argv[1:2]):
+            reach_running_store()
+        _refuse_without_store(sys.argv[1:])
+        execute_from_command_line(sys.argv)
+    except ConfigurationError as why:
+        sys.exit(f"The configuration cannot be used: {why.message}")
+    except OperationalError as why:
+        sys.exit(f"The database does not answer: {why}")
+
+
+def _refuse_without_store(arguments: list[str]) -> None:
+    """Say where a store was looked for, instead of failing to connect to nothing."""
+    asks_only = not arguments or arguments[0].startswith("-") or {"-h", "--help"} & {*arguments}
+    if asks_only or arguments[0] in OFFLINE | STOPPED or config().database.url:
+        return
+    django.setup()
+    if arguments[0] not in get_commands():
+        return  # Django reports it and suggests the closest name.
+    sys.exit(
+        f"No store runs in {config().home}. Start it with `objstore run`,"
+        " or name it with --home, --config, OBJSTORE_HOME or DATABASE_URL."
+    )
+
+
+if __name__ == "__main__":
+    main()

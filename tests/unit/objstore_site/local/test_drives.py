@@ -1,0 +1,140 @@
+"""Drive paths are remembered, and a new store gets a default policy that fits them."""
+
+import shutil
+from dataclasses import replace
+
+import pytest
+from django.core.management.base import CommandError
+
+from buckets import control, default_policy
+from buckets.models import DefaultPolicy
+from core.config import config, override
+from core.errors import ConfigurationError
+from objstore_site.local.drives import remembered_drives
+from objstore_site.local.home import Home
+from storage_nodes.models import Drive
+from storage_nodes.policy import policy
+from tenants.models import Audit, Tenant
+from tests.support.commands import run
+
+pytestmark = pytest.mark.django_db
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch, settings):
+    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+    monkeypatch.chdir(tmp_path)
+    home = tmp_path / "home"
+    home.mkdir()
+    with override(
+        replace(config(), home=home),
+        nodes={"key_file": home / "node.key"},
+        console={"secret_key_file": home / "django.key"},
+    ):
+        yield home
+
+
+def prepare(*paths):
+    run("prepare_store", "--nodes", *(["--drives", *paths] if paths else []))
+
+
+def registered():
+    return sorted(drive.path.rpartition("/")[2] for drive in Drive.objects.exclude(state="removed"))
+
+
+@pytest.mark.parametrize(("count", "losses"), list(enumerate([0, 1, 2, 2, 2, 2, 3, 3, 3, 3], 1)))
+def test_buckets_of_a_new_store_fit_its_drives(home, count, losses):
+    prepare(*map(str, range(count)))
+
+    bucket = control.create(Tenant.objects.get().pk, "photos", region="us-east-1")
+
+    chosen = policy(bucket.storage_policy)
+    assert (chosen.width, chosen.parity) == (min(count, 9), losses)
+    promise = f"survives the loss of {losses} drive" if losses else "no redundancy"
+    assert promise in Home(home).durability.read_text()
+
+
+def test_an_explicit_policy_wins_even_if_it_equals_the_default():
+    prepare("a")
+
+    with override(replace(config(), explicit=frozenset({"OBJSTORE_CODING_DEFAULT_POLICY"}))):
+        assert default_policy.current() == "ec-6-3"
+
+
+def test_a_store_that_predates_the_choice_keeps_its_policy():
+    with override(cluster={"nodes": 1}):
+        prepare()
+        DefaultPolicy.objects.all().delete()
+        Audit.objects.all().delete()
+        prepare()
+
+    assert default_policy.current() == "ec-6-3"
+
+
+def test_drives_can_be_added_reordered_and_moved(tmp_path):
+    prepare("a", "b")
+    (tmp_path / "a").rename("moved")
+    prepare("c", "b/", "moved")
+    prepare()
+
+    assert (registered(), default_policy.current()) == (["b", "c", "moved"], "rep-2")
+
+
+def test_leaving_out_a_drive_is_refused(home, tmp_path):
+    prepare("a", "b")
+
+    with pytest.raises(CommandError, match=r"also uses .*/b\."):
+        prepare("a", "typo")
+
+    assert registered() == [path.name for path in remembered_drives(home)] == ["a", "b"]
+    assert not (tmp_path / "typo").exists()
+
+
+@pytest.mark.parametrize("state", ["active", "removed"])
+def test_a_restart_does_not_recreate_a_missing_drive(home, tmp_path, state):
+    prepare("a", "b")
+    shutil.rmtree("b")
+    Drive.objects.filter(path__endswith="/b").update(state=state)
+
+    prepare()
+
+    assert not (tmp_path / "b").exists()
+    assert "no redundancy" in Home(home).durability.read_text()
+
+
+def test_a_store_with_drives_in_its_home_refuses_paths():
+    prepare()
+
+    with pytest.raises(ConfigurationError, match="without drive paths"):
+        prepare("a")
+
+
+@pytest.mark.parametrize(
+    ("second", "message"),
+    [
+        ("./a", "overlap"),
+        ("a/b", "overlap"),
+        ("", "is empty"),
+        ("home", "contains the home"),
+        ("photos", "not empty"),
+        ("photos/cat.jpg", "Not a directory"),
+    ],
+)
+def test_an_unusable_path_changes_nothing(home, tmp_path, second, message):
+    (tmp_path / "photos").mkdir()
+    (tmp_path / "photos/cat.jpg").touch()
+
+    with pytest.raises(ConfigurationError, match=message):
+        prepare("a", second)
+
+    assert not (tmp_path / "a").exists()
+    assert registered() == remembered_drives(home) == []
+
+
+def test_version_1_of_the_drives_file_is_read_and_a_newer_one_refused(home):
+    (home / "drives.json").write_text('{"version": 1, "drives": ["/mnt/a"]}')
+    assert list(map(str, remembered_drives(home))) == ["/mnt/a"]
+
+    (home / "drives.json").write_text('{"version": 2}')
+    with pytest.raises(ConfigurationError, match="version 2"):
+        remembered_drives(home)
