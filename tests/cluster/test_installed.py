@@ -1,0 +1,133 @@
+"""The `objstore` command of a built wheel runs small stores outside the checkout."""
+
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from tests.s3.accounts import patient_client
+from tests.support.local_store import SMALL, LocalStore, wait_for
+from tests.support.repository import PACKAGES, REPOSITORY
+
+pytestmark = pytest.mark.cluster
+
+BODIES = {str(size): random.Random(size).randbytes(size) for size in (0, 900, 300_000, 5_000_000)}
+NEW_FILES = [
+    "added/__init__.py",
+    "added/inner/__init__.py",
+    "added/inner/sql/once/table.sql",
+    "added/templates/added/page.html",
+    "added/static/added/style.css",
+]
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory):
+    """Where pip installed a copy of the sources, with one package more."""
+    source, target = tmp_path_factory.mktemp("source"), tmp_path_factory.mktemp("installed")
+    for name in (*PACKAGES, "requirements", "benchmarks"):
+        shutil.copytree(REPOSITORY / name, source / name)
+    for name in ("pyproject.toml", "README.md", "LICENSE"):
+        shutil.copy(REPOSITORY / name, source)
+    for name in NEW_FILES:
+        (source / name).parent.mkdir(parents=True, exist_ok=True)
+        (source / name).touch()
+    offline = ["--no-index", "--no-deps", "--no-build-isolation", "--no-compile"]
+    pip = [sys.executable, "-m", "pip", "install", *offline, "--target", target, source]
+    subprocess.run(pip, check=True)
+    return target
+
+
+@pytest.fixture
+def store(installed):
+    with tempfile.TemporaryDirectory(prefix="objstore-installed-") as name:
+        directory = Path(name)
+        directory.chmod(0o755)  # as root, PostgreSQL runs as another user
+        store = LocalStore(directory / "home", {**SMALL, "PYTHONPATH": str(installed)})
+        store.directory = directory
+        store.manage_command = [str(installed / "bin/objstore")]
+        yield store
+        store.stop()
+
+
+def start(store, *arguments):
+    store.run_command = [*store.manage_command, "run", *arguments]
+    store.start()
+    return patient_client(store)
+
+
+def is_journaled(store):
+    with psycopg.connect(store.database_url) as connection:
+        return connection.execute(
+            """
+            SELECT true FROM journal_state s WHERE s.snapshot IS NOT NULL
+               AND NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id) > (s.xid, s.id))
+               AND NOT EXISTS (SELECT FROM segment WHERE state IN ('open', 'writing'))
+            """
+        ).fetchone()
+
+
+def files(root):
+    found = (path for name in PACKAGES for path in (root / name).rglob("*"))
+    return {path.relative_to(root) for path in found if path.is_file() and path.suffix != ".pyc"}
+
+
+def test_the_wheel_holds_every_file_of_every_source_package(installed):
+    assert files(installed) == files(REPOSITORY)
+    assert [name for name in NEW_FILES if not (installed / name).exists()] == []
+    assert not (installed / "benchmarks").exists()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "output"),
+    [
+        ("", 0, "run [DRIVE_PATH"),
+        ("--version", 0, "objstore 0."),
+        ("serve node --help", 0, "--drives"),
+        ("serve gateway --s3-port x", 1, "--s3-port='x'"),
+        ("--home elsewhere cluster status", 1, "/elsewhere"),
+        ("clustr", 1, "Did you mean cluster"),
+    ],
+)
+def test_the_command_explains_itself_without_a_store(store, arguments, code, output):
+    done = store.command(*arguments.split())
+
+    assert done.returncode == code
+    assert output in done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("count", "policy", "promise"),
+    [
+        (5, "ec-3-2", "survives the loss of 2 drives"),
+    ],
+)
+def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, policy, promise):
+    drives = [f"disk {number}" for number in range(count)]
+    (store.directory / "store.yaml").write_text("limits:\n  buckets: 1\n")
+    client = start(store, *drives, "--config", "store.yaml")
+    client.create_bucket(Bucket="first")
+    with pytest.raises(client.exceptions.ClientError, match="TooManyBuckets"):
+        client.create_bucket(Bucket="second")
+    for key, body in BODIES.items():
+        client.put_object(Bucket="first", Key=key, Body=body)
+    wait_for(lambda: promise in (store.home / "runner.log").read_text(), "the banner")
+    wait_for(lambda: is_journaled(store), "the journal", tail=store.log_tail)
+    assert store.interrupt() == 0
+
+    shutil.rmtree(store.home / "postgresql")
+    store.manage("rebuild")
+    client = start(store)
+    client.create_bucket(Bucket="second")
+
+    for key, body in BODIES.items():
+        assert client.get_object(Bucket="first", Key=key)["Body"].read() == body
+    for bucket in ("first", "second"):
+        assert policy in store.manage("bucket", "show", bucket)
+    status = store.manage_json("cluster", "status")
+    assert [Path(drive["path"]).name for drive in status["drives"]] == drives
