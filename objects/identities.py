@@ -24,15 +24,17 @@ _CALLER = """
 SELECT k.revision, u.revision, t.revision, k.id, k.secret, k.enabled, k.expires_at,
        u.id, u.name, u.is_root, u.policy, u.suspended, t.id, t.account_id, t.canonical_id,
        t.display_name, t.suspended
-FROM access_key k JOIN account_user u ON u.id = k.user_id JOIN tenant t ON t.id = u.tenant_id
+FROM access_key k,
+     LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u,
+     LATERAL (SELECT * FROM tenant WHERE id = u.tenant_id OFFSET 0) t
 WHERE k.id = %s
 """
 _BUCKET = """
 SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canonical_id,
        o.display_name, b.region, b.versioning, b.storage_policy, b.ack, b.object_lock, b.created,
        (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id)
-FROM bucket b JOIN tenant o ON o.id = b.tenant_id
-WHERE b.name = %s
+FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
+WHERE b.id = (SELECT id FROM bucket_revisions(%s))
 """
 
 

@@ -10,6 +10,7 @@ the pages; a common prefix counts one and is never returned twice. A page costs 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Any
 from uuid import UUID
 
 from core.checksums import ALGORITHMS
@@ -97,8 +98,7 @@ async def list_versions(
     """All versions, newest first within a key; those of `key_marker` only after
     `version_id_marker`.
 
-    When the marker's version has gone since, its key's versions are shown again: a version left out
-    would be worse than one shown twice.
+    The marker's version need not exist any more (sql/positions.sql).
     """
     within = wire.version_id(version_id_marker) if version_id_marker else None
     walk = bounds(prefix, key_marker, delimiter)
@@ -131,10 +131,18 @@ async def list_versions(
         ],
         [row[0] for row in rows if row[1] is None],
         truncated,
-        (rows[-1][0], rows[-1][1] and wire.shown(rows[-1][1], is_null=rows[-1][4]))
-        if truncated
-        else None,
+        _next_markers(bucket, rows[-1]) if truncated else None,
     )
+
+
+def _next_markers(bucket: BucketView, row: tuple[Any, ...]) -> tuple[str, str | None]:
+    key, version, is_latest, _, is_null, *_ = row
+    if version is None:
+        return key, None
+    # While versioning is suspended, a write moves `null` to the front of the key, and the next page
+    # would start over. The version's internal id keeps its position.
+    may_move = bucket.versioning == "Suspended" and not is_latest
+    return key, wire.shown(version, is_null=is_null and not may_move)
 
 
 # `algorithm/type` as the listing's SQL gives it; thousands of rows share these few mappings.

@@ -130,7 +130,7 @@ class Upload(models.Model):
             models.Index(
                 fields=["completed_at"], condition=Q(state="completed"), name="upload_completed"
             ),
-            models.Index(fields=["bucket", "id"], name="upload_of_bucket"),
+            models.Index(fields=["bucket"], name="upload_bucket"),
         ]
 
     def __str__(self) -> str:

@@ -13,22 +13,23 @@ from objects.extents import ExtentRow
 _UPLOAD = """
 SELECT id, bucket_id, key, initiated, headers, metadata, tags, acl, storage_class, storage_policy,
        checksum_algorithm, checksum_type, state, completed, version_id
-FROM upload WHERE id = %s AND bucket_id = %s AND key = %s
+FROM upload_by_id(%s) WHERE bucket_id = %s AND key = %s
 """
 _PARTS_AFTER = """
 SELECT id, number, size, etag, checksums, last_modified FROM part
 WHERE upload_id = %s AND number > %s ORDER BY number LIMIT %s
 """
 _PARTS_NUMBERED = """
-SELECT id, number, size, etag, checksums, last_modified FROM part
-WHERE upload_id = %s AND number = ANY(%s) ORDER BY number
+SELECT id, number, size, etag, checksums, last_modified
+FROM (SELECT %s::uuid, unnest(%s::integer[])) AS wanted (upload, n),
+     LATERAL (SELECT * FROM part WHERE upload_id = wanted.upload AND number = wanted.n OFFSET 0) p
 """
 _COMPLETED = """
 SELECT id, etag, checksums, last_modified, is_null FROM version WHERE id = %s
 """
 _SOURCE = """
 SELECT e.segment_id, e."offset", e.record_size, e.skip, e.length, s.epoch
-FROM extent e JOIN segment s ON s.id = e.segment_id
+FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
 WHERE e.version_id = %s ORDER BY e.position
 """
 

@@ -21,23 +21,21 @@ BEGIN
     IF decision ? 'key' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
-               AND k.revision = (decision ->> 'key_revision')::bigint
-               AND u.revision = (decision ->> 'user_revision')::bigint
-               AND t.revision = (decision ->> 'tenant_revision')::bigint,
+               AND c.key_revision = (decision ->> 'key_revision')::bigint
+               AND c.user_revision = (decision ->> 'user_revision')::bigint
+               AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint,
                b.versioning
         INTO holds, versioning
         FROM bucket b
-        JOIN tenant o ON o.id = b.tenant_id
-        LEFT JOIN access_key k ON k.id = decision ->> 'key'
-        LEFT JOIN account_user u ON u.id = k.user_id
-        LEFT JOIN tenant t ON t.id = u.tenant_id
+        CROSS JOIN LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
+        LEFT JOIN caller_revisions(decision ->> 'key') c ON true
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSIF decision ? 'bucket_revision' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint,
                b.versioning
         INTO holds, versioning
-        FROM bucket b JOIN tenant o ON o.id = b.tenant_id
+        FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
         SELECT true, b.versioning INTO holds, versioning

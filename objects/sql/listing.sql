@@ -115,7 +115,7 @@ END
 $$;
 
 -- All versions. A common prefix has no `version`. `within`: go on after this version of the key `start` (the
--- nil uuid: its null version); when it is gone, from the key's newest.
+-- nil uuid: its null version), even if it is gone (positions.sql).
 CREATE OR REPLACE FUNCTION list_versions(
     the_bucket uuid, prefix text, delimiter text, start text, within uuid, upper text, most integer
 ) RETURNS TABLE (
@@ -131,13 +131,8 @@ DECLARE
     common text;
 BEGIN
     upper := coalesce(upper, end_of_keys());
-    -- By its id alone: a key may have a million versions.
-    IF within = '00000000-0000-0000-0000-000000000000' THEN
-        SELECT v.rank INTO above FROM version v
-        WHERE v.bucket_id = the_bucket AND v.key = start AND v.is_null;
-    ELSE
-        SELECT CASE WHEN v.bucket_id = the_bucket AND v.key = start THEN v.rank END INTO above
-        FROM version v WHERE v.id = within;
+    IF within IS NOT NULL THEN
+        above := version_position(the_bucket, start, within);
     END IF;
     above := coalesce(above, newest);
     IF delimiter = '' THEN
@@ -173,8 +168,8 @@ BEGIN
 END
 $$;
 
--- Open uploads. A common prefix has no `upload`. `within`: go on after this upload of the key `start`; when it
--- is gone, from the key's first.
+-- Open uploads. A common prefix has no `upload`. `within`: go on after this upload of the key `start`, even
+-- if it is gone (positions.sql).
 CREATE OR REPLACE FUNCTION list_uploads(
     the_bucket uuid, prefix text, delimiter text, start text, within uuid, upper text, most integer
 ) RETURNS TABLE (
@@ -190,10 +185,11 @@ DECLARE
     common text;
 BEGIN
     upper := coalesce(upper, end_of_keys());
-    SELECT u.initiated, u.id INTO since, above FROM upload u
-    WHERE u.id = within AND u.bucket_id = the_bucket AND u.key = start;
+    IF within IS NOT NULL THEN
+        since := upload_position(the_bucket, start, within);
+    END IF;
     since := coalesce(since, '-infinity');
-    above := coalesce(above, first);
+    above := coalesce(within, first);
     IF delimiter = '' THEN
         RETURN QUERY SELECT * FROM uploads_from(the_bucket, start, since, above, upper) LIMIT most;
         RETURN;

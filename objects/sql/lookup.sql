@@ -1,8 +1,14 @@
 -- Look-ups: the questions of many requests, answered in one snapshot, one row each, in order.
 --
 -- SQL statements that the planner inlines into the caller's: a PL/pgSQL body around one costs as much as
--- eight questions. Connections of the data path switch scans and hash joins off, so that every step is a
--- probe of a unique index, whatever the planner thinks of tables that are small today.
+-- eight questions.
+--
+-- A table that the statistics call empty costs the same by any plan, so a data-path statement must leave the
+-- planner nothing but the probe (tests/unit/objects/test_stale_statistics.py):
+--   * No plain joins. Each table is read in a LATERAL subquery that LIMIT or OFFSET 0 keeps from being merged.
+--   * A condition that fits another index is wrapped in `(...) IS TRUE`, which no index can serve.
+--   * A column that also comes second in another index is read with `BETWEEN x AND x ORDER BY`: the other
+--     index would need a sort.
 --
 -- Starting a statement costs more than answering a question, and each table it might touch has its share
 -- in that. So there are three, and the caller takes the least that answers all questions of a batch:
@@ -13,19 +19,29 @@
 -- is looked for once for all their keys. Without a version id the current version is meant, with the nil uuid
 -- the null one; a key that is null is a question about no version.
 
+CREATE OR REPLACE FUNCTION caller_revisions(the_key text)
+RETURNS TABLE (key_revision bigint, user_revision bigint, tenant_revision bigint) LANGUAGE sql STABLE AS $$
+    SELECT k.revision, u.revision, (SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id)
+    FROM access_key k, LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u
+    WHERE k.id = the_key OFFSET 0
+$$;
+
+CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
+RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
+    SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
+    FROM bucket b WHERE b.name BETWEEN the_name AND the_name ORDER BY b.name LIMIT 1
+$$;
+
 -- Who asks and of which bucket, by the revisions there are now: one row for each element.
 CREATE OR REPLACE FUNCTION find_who(asked json) RETURNS TABLE (
     key_revision bigint, user_revision bigint, tenant_revision bigint,
     bucket_id text, bucket_revision bigint, owner_revision bigint
 ) LANGUAGE sql STABLE AS $$
-    SELECT k.revision, u.revision, t.revision, b.id::text, b.revision, o.revision
+    SELECT c.key_revision, c.user_revision, c.tenant_revision, b.id::text, b.revision, b.owner_revision
     FROM ROWS FROM (json_to_recordset(asked) AS (a text, b text))
         WITH ORDINALITY AS w (access_key, bucket, place)
-    LEFT JOIN access_key k ON k.id = w.access_key
-    LEFT JOIN account_user u ON u.id = k.user_id
-    LEFT JOIN tenant t ON t.id = u.tenant_id
-    LEFT JOIN bucket b ON b.name = w.bucket
-    LEFT JOIN tenant o ON o.id = b.tenant_id
+    LEFT JOIN LATERAL caller_revisions(w.access_key) c ON true
+    LEFT JOIN LATERAL bucket_revisions(w.bucket) b ON true
     ORDER BY w.place
 $$;
 
@@ -44,7 +60,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
     last_modified timestamptz, headers text, metadata text, tags text, checksums text, parts text,
     storage_class text, storage_policy text, extra text, locations text
 ) LANGUAGE sql STABLE AS $$
-    SELECT k.revision, u.revision, t.revision, b.id::text, b.revision, o.revision,
+    SELECT c.key_revision, c.user_revision, c.tenant_revision, b.id::text, b.revision, b.owner_revision,
            v.id, v.is_latest, v.is_marker, v.is_null, v.size, v.etag, v.last_modified,
            v.headers::text, v.metadata::text, v.tags::text, v.checksums::text,
            CASE WHEN pg_column_size(v.parts) > 8000 THEN '[]' ELSE v.parts::text END,
@@ -62,16 +78,13 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    nullif(ARRAY(SELECT x.index FROM segment_shard x
                                 WHERE x.segment_id = s.id AND x.epoch = s.epoch
                                       AND x.state <> 'moving'), '{}'))
-               FROM extent e JOIN segment s ON s.id = e.segment_id
+               FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ))::text, '[]') END
     FROM ROWS FROM (json_to_recordset(asked) AS (a text, b text, k json, v json))
         WITH ORDINALITY AS w (access_key, bucket, keys, versions, place)
-    LEFT JOIN access_key k ON k.id = w.access_key
-    LEFT JOIN account_user u ON u.id = k.user_id
-    LEFT JOIN tenant t ON t.id = u.tenant_id
-    LEFT JOIN bucket b ON b.name = w.bucket
-    LEFT JOIN tenant o ON o.id = b.tenant_id
+    LEFT JOIN LATERAL caller_revisions(w.access_key) c ON true
+    LEFT JOIN LATERAL bucket_revisions(w.bucket) b ON true
     CROSS JOIN LATERAL ROWS FROM (
         json_array_elements_text(w.keys), json_array_elements_text(w.versions)
     ) WITH ORDINALITY AS q (key, version, place)
@@ -89,13 +102,11 @@ SELECT make_find('find_any', $$
          WHERE q.version IS NULL AND n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1)
         UNION ALL
         -- By its id alone, whatever the planner thinks of the key's index: a key may have many versions.
-        SELECT * FROM version n
-        WHERE n.id = q.version::uuid
-              AND CASE WHEN n.bucket_id = b.id AND n.key = q.key THEN NOT n.is_null END
+        (SELECT * FROM version n
+         WHERE n.id = q.version::uuid AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
+         OFFSET 0)
         UNION ALL
-        SELECT * FROM version n
-        WHERE q.version = '00000000-0000-0000-0000-000000000000'
-              AND n.bucket_id = b.id AND n.key = q.key AND n.is_null
+        SELECT * FROM null_version(b.id, q.key) WHERE q.version = '00000000-0000-0000-0000-000000000000'
 $$);
 DROP FUNCTION make_find(text, text);
 
@@ -107,7 +118,8 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         (SELECT array_agg(x.index) FROM segment_shard x
          WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
     ) ORDER BY e.position)::text
-    FROM extent e JOIN segment s ON s.id = e.segment_id WHERE e.version_id = the_version
+    FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
+    WHERE e.version_id = the_version
 $$;
 
 -- All of what the look-up cuts short.

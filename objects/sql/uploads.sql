@@ -1,6 +1,11 @@
 -- Commit rows of multipart uploads. Called by commit_versions with the upload locked (and the key too,
 -- where a version is made); abort_stale is called by background work and takes the lock itself.
 
+-- The planner inlines this; see lookup.sql for the form of probes.
+CREATE OR REPLACE FUNCTION upload_by_id(the_id uuid) RETURNS SETOF upload LANGUAGE sql STABLE AS $$
+    SELECT * FROM upload WHERE id = the_id LIMIT 1
+$$;
+
 CREATE OR REPLACE FUNCTION commit_upload(body jsonb, moment timestamptz)
 RETURNS commit_outcome LANGUAGE plpgsql AS $$
 DECLARE
@@ -34,7 +39,7 @@ DECLARE
     made part := jsonb_populate_record(NULL::part, body);
     result commit_outcome;
 BEGIN
-    IF NOT EXISTS (SELECT FROM upload WHERE id = made.upload_id AND state = 'open') THEN
+    IF NOT EXISTS (SELECT FROM upload_by_id(made.upload_id) WHERE state = 'open') THEN
         result.outcome := 'no_upload';
         RETURN result;
     END IF;
@@ -62,7 +67,8 @@ DECLARE
 BEGIN
     LOOP
         wanted := ARRAY(
-            SELECT DISTINCT segment_id FROM extent WHERE part_id = ANY (ids) ORDER BY segment_id);
+            SELECT DISTINCT segment_id FROM (SELECT segment_id FROM extent WHERE part_id = ANY (ids) OFFSET 0) e
+            ORDER BY segment_id);
         IF wanted = held THEN  -- both distinct and in order; of 80,000, a subset takes a minute to tell
             RETURN true;
         END IF;
@@ -84,15 +90,16 @@ DECLARE
     listed uuid[] := ARRAY(SELECT jsonb_array_elements_text(body -> 'part_ids')::uuid);
     old version := newest_version(made.bucket_id, made.key);
     extents jsonb;
+    placed record;
     result commit_outcome;
 BEGIN
-    IF NOT EXISTS (SELECT FROM upload WHERE id = the_upload AND state = 'open') THEN
+    IF NOT EXISTS (SELECT FROM upload_by_id(the_upload) WHERE state = 'open') THEN
         result.outcome := 'no_upload';
         RETURN result;
     END IF;
     IF cardinality(listed)
        <> (SELECT count(*) FROM unnest(listed) AS wanted (id)
-           JOIN part p ON p.id = wanted.id AND p.upload_id = the_upload) THEN
+           WHERE (SELECT p.upload_id FROM part p WHERE p.id = wanted.id) = the_upload) THEN
         result.outcome := 'parts';
         RETURN result;
     END IF;
@@ -113,13 +120,15 @@ BEGIN
     END IF;
     made := become_newest(made, result);
     INSERT INTO version VALUES (made.*);
-    UPDATE extent SET version_id = made.id, part_id = NULL, position = placed.position
-    FROM (
-        SELECT e.id, row_number() OVER (ORDER BY p.number, e.position) - 1 AS position
-        FROM part p JOIN extent e ON e.part_id = p.id
-        WHERE p.id = ANY (listed)
-    ) placed
-    WHERE extent.id = placed.id;
+    -- One by one: the target of an UPDATE cannot be made the inner side of a join.
+    FOR placed IN
+        SELECT e.id, row_number() OVER (ORDER BY p.place, e.position) - 1 AS position
+        FROM unnest(listed) WITH ORDINALITY AS p (id, place),
+             LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e
+    LOOP
+        UPDATE extent SET version_id = made.id, part_id = NULL, position = placed.position
+        WHERE id = placed.id;
+    END LOOP;
     PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
     UPDATE upload SET state = 'completed', completed = body -> 'completed',
         completed_at = clock_timestamp(), version_id = made.id
@@ -143,11 +152,13 @@ DECLARE
     the_upload uuid := body ->> 'upload_id';
     result commit_outcome;
 BEGIN
-    IF NOT EXISTS (SELECT FROM upload WHERE id = the_upload AND state = 'open') THEN
+    IF NOT EXISTS (SELECT FROM upload_by_id(the_upload) WHERE state = 'open') THEN
         result.outcome := 'no_upload';
         RETURN result;
     END IF;
     PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
+    PERFORM record_position(bucket_id, key, id, (extract(epoch FROM initiated) * 1000000)::bigint)
+    FROM upload_by_id(the_upload);
     DELETE FROM upload WHERE id = the_upload;
     result := ROW('done', NULL, nextval('version_seq'), moment, false, false, 0, 0, 0);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
@@ -172,7 +183,7 @@ DECLARE
     latest_seq bigint;
 BEGIN
     PERFORM pg_advisory_xact_lock(lock_key(the_id, ''));
-    SELECT * INTO it FROM upload WHERE id = the_id AND state = 'open';
+    SELECT * INTO it FROM upload_by_id(the_id) WHERE state = 'open';
     SELECT max(last_modified), coalesce(max(seq), 0) INTO latest, latest_seq
       FROM part WHERE upload_id = the_id;
     IF it.id IS NULL OR greatest(it.initiated, latest) >= clock_timestamp() - older_than THEN

@@ -7,6 +7,12 @@ LANGUAGE sql STABLE AS $$
     SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key ORDER BY rank LIMIT 1
 $$;
 
+-- The null version of a key. The planner inlines this; see lookup.sql for the form of probes.
+CREATE OR REPLACE FUNCTION null_version(the_bucket uuid, the_key text) RETURNS SETOF version
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_null LIMIT 1
+$$;
+
 -- Why a write may not follow `old`; NULL when it may. `conditions`: match, none_match (arrays of etags or
 -- "*"), size, modified.
 CREATE OR REPLACE FUNCTION judge_write(conditions jsonb, old version) RETURNS text
@@ -70,11 +76,11 @@ BEGIN
         IF old.is_null THEN
             gone := old;
         ELSE
-            SELECT * INTO gone FROM version
-            WHERE bucket_id = old.bucket_id AND key = old.key AND is_null;
+            SELECT * INTO gone FROM null_version(old.bucket_id, old.key);
         END IF;
         IF gone.id IS NOT NULL THEN
             PERFORM drop_version(gone.id);
+            PERFORM record_version_position(gone);
             so_far.bytes := so_far.bytes - gone.size;
             so_far.versions := so_far.versions - 1;
         END IF;
@@ -169,11 +175,11 @@ DECLARE
     result commit_outcome;
 BEGIN
     IF the_id IS NULL THEN
-        SELECT * INTO old FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_null;
+        SELECT * INTO old FROM null_version(the_bucket, the_key);
     ELSE
         -- The null version is not found under the id it has inside.
         SELECT * INTO old FROM version
-        WHERE id = the_id AND bucket_id = the_bucket AND key = the_key AND NOT is_null;
+        WHERE id = the_id AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     result.outcome := judge_delete(conditions, old);
     IF result.outcome IS NOT NULL THEN
@@ -207,6 +213,7 @@ BEGIN
         RETURN result;
     END IF;
     PERFORM drop_version(old.id);
+    PERFORM record_version_position(old);
     result.seq := nextval('version_seq');
     result.bytes := -old.size;
     result.versions := -1;
@@ -238,10 +245,10 @@ BEGIN
     IF NOT body ? 'version_id' THEN
         old := newest_version(the_bucket, the_key);
     ELSIF body ->> 'version_id' IS NULL THEN
-        SELECT * INTO old FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_null;
+        SELECT * INTO old FROM null_version(the_bucket, the_key);
     ELSE
         SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid
-            AND bucket_id = the_bucket AND key = the_key AND NOT is_null;
+            AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     IF old.id IS NULL OR old.is_marker THEN
         result.outcome := CASE WHEN old.is_marker THEN 'marker' ELSE 'absent' END;

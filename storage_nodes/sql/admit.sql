@@ -12,7 +12,7 @@ BEGIN
     -- both wanted to would wait for each other.
     IF 'shared' = ANY (kinds) THEN
         PERFORM 1 FROM segment s
-          WHERE s.id IN (SELECT id FROM unnest(ids, kinds) AS asked (id, kind) WHERE kind = 'shared')
+          WHERE s.id = ANY (ARRAY(SELECT id FROM unnest(ids, kinds) AS asked (id, kind) WHERE kind = 'shared'))
           ORDER BY s.id FOR NO KEY UPDATE;
     END IF;
     -- What a row that was waited for has become is what FOR SHARE returns.

@@ -4,6 +4,8 @@
 -- Whoever adds extents holds the segment FOR SHARE; whoever changes its state holds it FOR UPDATE
 -- or updates the row. All are VOLATILE under READ COMMITTED: a statement after the lock sees what
 -- was committed before the lock was granted.
+--
+-- `(state = ...) IS TRUE` keeps the planner from walking the index of states instead of probing by id.
 
 -- segments_referable: may extents that name these segments be added (Complete, copy)? Given epochs, only
 -- while each has the layout of that epoch: a later one holds what extents named when it was written, and a
@@ -20,7 +22,7 @@ BEGIN
                ORDER BY asked.at)
       INTO answer
       FROM unnest(ids, epochs) WITH ORDINALITY AS asked (id, epoch, at)
-      LEFT JOIN segment s ON s.id = asked.id;
+      LEFT JOIN LATERAL (SELECT * FROM segment WHERE id = asked.id OFFSET 0) s ON true;
     RETURN coalesce(answer, '{}');
 END
 $$;
@@ -35,7 +37,8 @@ DECLARE
 BEGIN
     FOR it IN
         SELECT s.id, s.layout, s.epoch, s.drives, s.storage_policy
-          FROM segment s WHERE s.id = ANY (ids) AND s.state = 'writing' ORDER BY s.id FOR NO KEY UPDATE
+          FROM segment s WHERE s.id = ANY (ids) AND (s.state = 'writing') IS TRUE
+         ORDER BY s.id FOR NO KEY UPDATE
     LOOP
         UPDATE segment SET
             state = CASE WHEN it.layout = 'coded' THEN 'stored' ELSE 'sealed' END,
@@ -84,7 +87,7 @@ BEGIN
     UPDATE segment SET
         state = 'sealed', confirmed = coalesce(the_confirmed, confirmed),
         owner = NULL, lease_until = NULL, sealed_at = now(), changed = now()
-    WHERE id = the_id AND epoch = the_epoch AND state = 'open'
+    WHERE id = the_id AND epoch = the_epoch AND (state = 'open') IS TRUE
       AND (the_owner IS NULL OR owner = the_owner);
     IF NOT FOUND THEN
         RETURN false;

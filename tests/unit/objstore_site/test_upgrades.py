@@ -22,6 +22,10 @@ OLD = sorted((REPOSITORY / "tests" / "golden").glob("schema-*.sql"))
 
 # What tables, their rules and the functions are, each in one line. Partitions come and go by day.
 _OURS = "'public'::regnamespace"
+FORGET_SINCE_CATCH_UP = """
+DELETE FROM django_migrations m USING django_migrations since
+WHERE since.name LIKE '%catch_up' AND m.app = since.app AND m.name >= since.name
+"""
 SCHEMA = {
     "column": f"""
         SELECT concat_ws(' ', c.relname, a.attname, format_type(a.atttypid, a.atttypmod),
@@ -78,7 +82,7 @@ def test_a_long_transaction_does_not_hold_up_an_upgrade_and_with_it_all_writers(
 ) -> None:
     """The journal's snapshot reads every table, and so does a backup."""
     with psycopg.connect(database) as reader, psycopg.connect(database, autocommit=True) as other:
-        other.execute("DELETE FROM django_migrations WHERE name LIKE '%catch_up'")
+        other.execute(FORGET_SINCE_CATCH_UP)
         reader.execute("SELECT count(*) FROM segment, retired_layout, upload")
 
         call_command("migrate", verbosity=0)
@@ -95,7 +99,7 @@ def test_a_table_that_stays_in_use_is_waited_for_a_little_at_a_time(
     monkeypatch.setattr(migrate, "_AGAIN_AFTER_S", 0.0)
     with psycopg.connect(database) as reader, psycopg.connect(database, autocommit=True) as other:
         other.execute("ALTER TABLE segment DROP COLUMN successor")
-        other.execute("DELETE FROM django_migrations WHERE name LIKE '%catch_up'")
+        other.execute(FORGET_SINCE_CATCH_UP)
         reader.execute("SELECT count(*) FROM segment")
 
         with pytest.raises(CommandError, match="in use all the time"):
@@ -113,7 +117,7 @@ def test_an_upgrade_that_gets_in_the_way_of_a_writer_is_tried_again(
     with psycopg.connect(database) as writer, psycopg.connect(database, autocommit=True) as other:
         other.execute("ALTER TABLE retired_layout DROP COLUMN since")
         other.execute("ALTER TABLE segment DROP COLUMN successor")
-        other.execute("DELETE FROM django_migrations WHERE name LIKE '%catch_up'")
+        other.execute(FORGET_SINCE_CATCH_UP)
         writer.execute("SET deadlock_timeout = '1h'")
         writer.execute("SELECT count(*) FROM segment")
 
