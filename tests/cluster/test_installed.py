@@ -104,6 +104,8 @@ def test_the_command_explains_itself_without_a_store(store, arguments, code, out
 @pytest.mark.parametrize(
     ("count", "policy", "promise"),
     [
+        (1, "rep-1", "There is no redundancy"),
+        (2, "rep-2", "survives the loss of 1 drive."),
         (5, "ec-3-2", "survives the loss of 2 drives"),
     ],
 )
