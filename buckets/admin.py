@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.contrib import admin
 
-from buckets.models import Bucket, BucketDocument, DefaultPolicy
+from buckets.models import Bucket, BucketDocument
 from jobs.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
@@ -45,10 +45,3 @@ class BucketDocumentAdmin(ReadOnlyAdmin):
     list_select_related = ("bucket",)
     search_fields = ("bucket__name", "body")
     ordering = ("bucket__name", "kind")
-
-
-@admin.register(DefaultPolicy)
-class DefaultPolicyAdmin(ReadOnlyAdmin):
-    """What new buckets get unless `OBJSTORE_CODING_DEFAULT_POLICY` is set."""
-
-    list_display = search_fields = ("policy",)

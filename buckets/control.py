@@ -13,7 +13,6 @@ from uuid import UUID
 
 from django.db import IntegrityError, connection, transaction
 
-from buckets import default_policy
 from buckets.models import (
     DOCUMENT_KINDS,
     ENABLED,
@@ -33,6 +32,7 @@ from core.errors import (
     TooManyBuckets,
 )
 from core.names import check_bucket_name
+from storage_nodes import default_policy
 from storage_nodes.policy import policy
 from tenants import audit
 

@@ -104,18 +104,3 @@ class BucketDocument(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket_id} {self.kind}"
-
-
-class DefaultPolicy(models.Model):
-    """The storage policy chosen when a store with few drives was created. At most one row."""
-
-    id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
-    policy = models.TextField()
-
-    class Meta:
-        db_table = "default_policy"
-        verbose_name_plural = "default policy"
-        constraints = [models.CheckConstraint(condition=Q(id=1), name="default_policy_one_row")]
-
-    def __str__(self) -> str:
-        return self.policy

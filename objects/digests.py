@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from concurrent.futures import Executor
 from typing import Self
 
-from core import checksums
+from core import checksums, progress
 from core.checksums import Hasher
 from core.errors import BadDigest, XAmzContentSHA256Mismatch
 from core.md5 import Md5
@@ -69,6 +69,7 @@ class Hashing:
 
     async def feed(self, piece: bytes) -> None:
         """Take a piece in; the next calls may wait until it has been hashed."""
+        progress.advance()
         if self._crc is not None:
             self._crc.update(piece)
         self._gathered.append(piece)

@@ -15,6 +15,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from django.db import InterfaceError, OperationalError, close_old_connections
 
+from core import progress
 from core.config import Config
 from core.database import Lanes
 from core.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
@@ -112,6 +113,7 @@ class Store:
         """
         group = found.bucket.tenant_id if found.bucket is not None else None
         outcome = await self.commits.commit(row, group)
+        progress.advance()
         for _ in range(_REDECISIONS):
             if outcome.outcome != "moved":
                 return outcome

@@ -34,6 +34,7 @@ log = logging.getLogger("objstore.gateway")
 
 # A gateway that is told to stop finishes its requests and hands its segments over within this.
 STOP_WITHIN_S = 25
+_BROKEN_STOP_S = 5
 # A worker that died is replaced at once; one that had replaced it and died young after this, twice
 # this, and so on up to the longest. Clients wait meanwhile: shorter than for a whole process.
 AGAIN_AFTER_S = 0.2
@@ -209,6 +210,9 @@ async def _serve(config: Config, listener: socket.socket, application: Any) -> i
         loop.add_signal_handler(number, told.set)
     try:
         await application.open(config)
+    except ConfigurationError as error:
+        log.error("the gateway cannot start: %s", error.message)
+        return _CANNOT_START
     except Exception:
         log.exception("the gateway cannot start")
         return _CANNOT_START
@@ -221,8 +225,15 @@ async def _serve(config: Config, listener: socket.socket, application: Any) -> i
     )
     server = await loop.create_server(connections, sock=listener, backlog=config.s3.backlog)
     watching = asyncio.create_task(connections.watch())
+    broken = asyncio.create_task(application.wait_until_broken())
+    broken.add_done_callback(lambda _: told.set())
     await told.wait()
     server.close()
+    if broken.done():
+        # Its requests and its shutdown may hang like its writes, and its successor waits.
+        loop.call_later(_BROKEN_STOP_S, os._exit, 1)
+        broken.result()
+    broken.cancel()
     watching.cancel()
     try:
         await asyncio.wait_for(connections.stop(), STOP_WITHIN_S)

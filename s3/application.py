@@ -18,8 +18,12 @@ from objects.store import Store
 from s3.access_log import AccessLog
 from s3.body import Receive
 from s3.gateway import Gateway, Scope, Send
+from tenants.keyring import keyring
 
 log = logging.getLogger("s3.gateway")
+
+# Time for a load balancer to see that a broken worker is not ready.
+_NOT_READY_S = 3.0
 
 
 class Application:
@@ -45,6 +49,7 @@ class Application:
         """Open the store; what fails here, a new worker could not do either."""
         set_up("gateway", settings.logs.level)
         self._store = await Store.open(settings)
+        await self._store.ask(keyring().verify)
         wants_log = settings.s3.access_log and settings.logs.level in ("debug", "info")
         self._log = AccessLog() if wants_log else None
         self._gateway = Gateway(settings, self._store, self._log)
@@ -54,6 +59,16 @@ class Application:
         gc.collect()
         gc.freeze()
         gc.set_threshold(50_000, 20, 50)
+
+    async def wait_until_broken(self) -> None:
+        """Return when this worker should be replaced, after it has reported not ready."""
+        assert self._gateway is not None
+        assert self._store is not None
+        readiness = self._gateway.readiness
+        await self._gateway.write_health.wait_until_broken(self._store.lanes, readiness)
+        log.error("Writes keep failing although the drives are healthy; replacing this worker")
+        readiness.is_being_replaced = True
+        await asyncio.sleep(_NOT_READY_S)
 
     async def close(self) -> None:
         """Hand over what is open. Requests are over."""

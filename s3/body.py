@@ -16,6 +16,7 @@ from hashlib import sha256
 from time import monotonic
 from typing import Any
 
+from core import progress
 from core.errors import IncompleteBody, RequestTimeout, XAmzContentSHA256Mismatch
 from core.streams import EMPTY, SMALL, Body, Whole
 
@@ -112,6 +113,7 @@ class Incoming:
     async def _next_event(self) -> dict[str, Any]:
         self.since = monotonic()
         self._task = self._watch.enter(self)
+        progress.pause()
         try:
             return await self._receive()
         except asyncio.CancelledError:
@@ -122,6 +124,7 @@ class Incoming:
         finally:
             self._task = None
             self._watch.leave(self)
+            progress.advance()
 
 
 class Hashed:

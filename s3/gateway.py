@@ -29,6 +29,8 @@ from core.errors import (
     SlowDown,
     StoreError,
 )
+from core.progress import StallWatchdog
+from core.streams import EMPTY
 from objects.store import Store
 from s3 import hoisted, request_headers, target
 from s3.access_log import AccessLog
@@ -42,6 +44,7 @@ from s3.matching import is_ignored, match
 from s3.operations import Level, Operation
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
 from s3.wire import Call, Header, Reply, Stream
+from s3.write_health import WriteHealth
 
 log = logging.getLogger("s3.gateway")
 
@@ -85,11 +88,15 @@ class Gateway:
         self._identity = Identity()
         self._envelope = Envelope(self._identity)
         self._log = access_log
-        self._readiness = Readiness(store, settings.redis.url)
+        self.readiness = Readiness(store, settings.redis.url)
         self._inflight_cap = settings.s3.inflight
         self._header_bytes = settings.limits.header_bytes
         self._retry_after_s = settings.s3.retry_after_s
         self._inflight = 0
+        self._stalls = StallWatchdog(settings.s3.stall_timeout_s)
+        # Longer than the cluster takes to notice a failed drive.
+        self.write_health = WriteHealth(min_duration_s=1.5 * settings.nodes.gone_after_s)
+        self._large_from = settings.coding.inline_from
 
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
@@ -109,15 +116,16 @@ class Gateway:
                     raise SlowDown()
                 metrics.rate_accepted.add()
                 self._aim(call, scope)
-                await self._gate.admit(call, self._store, repeated)
-                request_headers.drop_ours(call.headers)
-                incoming = self._framing.incoming(call, receive)
-                call.body = await self._framing.payload(call, incoming, call.operation.body)
-                try:
-                    reply = await call.operation.handler(call, self._store)
-                except StoreError as why:
-                    await reconsider(call, self._store, why)
-                    reply = await call.operation.handler(call, self._store)
+                with self._stalls.watch():
+                    await self._gate.admit(call, self._store, repeated)
+                    request_headers.drop_ours(call.headers)
+                    incoming = self._framing.incoming(call, receive)
+                    call.body = await self._framing.payload(call, incoming, call.operation.body)
+                    try:
+                        reply = await call.operation.handler(call, self._store)
+                    except StoreError as why:
+                        await reconsider(call, self._store, why)
+                        reply = await call.operation.handler(call, self._store)
                 headers = self._headers(call, reply, incoming)
             except Exception as why:
                 error = unexpected(why)
@@ -162,7 +170,7 @@ class Gateway:
         return self._inflight
 
     def close(self) -> Awaitable[None]:
-        return self._readiness.close()
+        return self.readiness.close()
 
     def _is_probe(self, call: Call, scope: Scope) -> bool:
         """Whether this asks for the gateway's health, not for an object in a bucket's host."""
@@ -253,7 +261,7 @@ class Gateway:
         """Send piece by piece, until the end or until the client has gone."""
         gone = asyncio.ensure_future(_disconnected(receive))
         try:
-            while piece := await body.next():
+            while piece := await self._next_piece(body):
                 if gone.done():
                     raise _ClientGone
                 call.bytes_out += len(piece)
@@ -265,6 +273,10 @@ class Gateway:
             gone.cancel()
             await body.close()
 
+    async def _next_piece(self, body: Stream) -> bytes | bytearray | memoryview:
+        with self._stalls.watch():
+            return await body.next()
+
     def _note(self, call: Call, status: int, error: StoreError | None) -> None:
         """Count and log a finished request."""
         duration_s = monotonic() - call.started
@@ -274,6 +286,10 @@ class Gateway:
         metrics.download_bytes.add(by=call.bytes_out)
         if status < 300 and operation in _COUNTS:
             _COUNTS[operation].add()
+        if operation in _UPLOADS and call.bytes_in:
+            # The declared length is unknown only if the request failed before its handler.
+            size = call.body.length or 0
+            self.write_health.record(error, is_large=size >= self._large_from)
         if self._log is not None:
             self._log.add(call, status, duration_s, error)
 
@@ -282,7 +298,7 @@ class Gateway:
         problems: list[str] = []
         text = b"OK"
         if call.raw_path == b"/ready":
-            problems = await self._readiness.problems()
+            problems = await self.readiness.problems()
             text = "; ".join(problems).encode() if problems else b"READY"
         reply = Reply(503 if problems else 200, [_TEXT, (b"cache-control", b"no-store")], text)
         headers = self._headers(call, reply)
@@ -307,6 +323,7 @@ _UNMATCHED = Operation(
     public=False,
     rechecked=False,
 )
+_UPLOADS = frozenset({"PutObject", "UploadPart"})
 _PROBES = frozenset({b"/health", b"/ready"})
 
 
@@ -332,6 +349,7 @@ def _new_call(scope: Scope, request_id: str) -> Call:
     call.bucket = call.key = call.caller = call.signature = None
     call.operation = _UNMATCHED
     call.host = ""
+    call.body = EMPTY
     call.bytes_in = call.bytes_out = 0
     client = scope.get("client")
     call.peer = client[0] if client else ""

@@ -7,9 +7,9 @@ weight here. Everything else is observed.
 from django import forms
 from django.contrib import admin
 
-from jobs.admin_base import KeptAdmin
+from jobs.admin_base import KeptAdmin, ReadOnlyAdmin
 from jobs.admin_lists import KnownValues, LongList
-from storage_nodes.models import MOST_WEIGHT, Drive, Node, Zone
+from storage_nodes.models import MOST_WEIGHT, DefaultPolicy, Drive, Node, Zone
 from storage_nodes.policy import OFFERED
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentShard
 
@@ -105,3 +105,10 @@ class RetiredLayoutAdmin(LongList):
     search_help_text = "The id of a segment"
     search_fields = ids = ("segment_id",)
     ordering = ("-id",)
+
+
+@admin.register(DefaultPolicy)
+class DefaultPolicyAdmin(ReadOnlyAdmin):
+    """What new buckets get unless `OBJSTORE_CODING_DEFAULT_POLICY` is set."""
+
+    list_display = search_fields = ("policy",)

@@ -16,6 +16,7 @@ from core import clock
 from core.config import config
 from core.standbys import STANDBYS, Standbys
 from jobs import statements
+from storage_nodes import default_policy
 from storage_nodes.capacity import is_full
 from storage_nodes.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.models import Drive, Node
@@ -93,7 +94,7 @@ def _promise(judged: Tolerance, standbys: int) -> dict[str, Any]:
 
 def _policies() -> list[str]:
     """The default first, then what is offered."""
-    default = config().coding.default_policy
+    default = default_policy.current()
     return list(dict.fromkeys([default, *OFFERED]))
 
 

@@ -9,7 +9,16 @@ from django.db.models import Q
 
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentShard
 
-__all__ = ["MOST_WEIGHT", "Drive", "Node", "RetiredLayout", "Segment", "SegmentShard", "Zone"]
+__all__ = [
+    "MOST_WEIGHT",
+    "DefaultPolicy",
+    "Drive",
+    "Node",
+    "RetiredLayout",
+    "Segment",
+    "SegmentShard",
+    "Zone",
+]
 
 MOST_WEIGHT = 1_000_000
 
@@ -96,3 +105,18 @@ class Drive(models.Model):
 
     def __str__(self) -> str:
         return f"{self.node_id}:{self.path}"
+
+
+class DefaultPolicy(models.Model):
+    """The storage policy chosen when a store with few drives was created. At most one row."""
+
+    id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
+    policy = models.TextField()
+
+    class Meta:
+        db_table = "default_policy"
+        verbose_name_plural = "default policy"
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="default_policy_one_row")]
+
+    def __str__(self) -> str:
+        return self.policy

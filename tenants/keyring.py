@@ -35,9 +35,13 @@ class Keyring:
 
     def prepare(self) -> None:
         """Make the master key on first start; refuse to, or to use a wrong one, later."""
+        self.verify()
+        crypto.key_file(self._file)
+
+    def verify(self) -> None:
+        """Raise `ConfigurationError` unless the stored secrets open under this master key."""
         witness = AccessKey.objects.values_list("id", "secret").order_by("created").first()
         if witness is None:
-            crypto.key_file(self._file)
             return
         if not self._file.exists():
             raise ConfigurationError(

@@ -11,10 +11,9 @@ from uuid import UUID
 from django.core.management.base import CommandError
 from django.db import transaction
 
-from buckets import default_policy
 from core.config import Config
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
-from storage_nodes import registration
+from storage_nodes import default_policy, registration
 from storage_nodes.models import Drive
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import DriveRefused, read_identity

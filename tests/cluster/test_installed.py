@@ -133,3 +133,4 @@ def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, poli
         assert policy in store.manage("bucket", "show", bucket)
     status = store.manage_json("cluster", "status")
     assert [Path(drive["path"]).name for drive in status["drives"]] == drives
+    assert status["tolerance"]["policy"] == policy

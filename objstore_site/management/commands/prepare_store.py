@@ -17,7 +17,6 @@ from django.core.management.base import BaseCommand, CommandParser
 from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
-from buckets import default_policy
 from core.config import Config, config
 from jobs import partitions
 from objstore_site import functions
@@ -26,6 +25,7 @@ from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
+from storage_nodes import default_policy
 from storage_nodes.policy import policy
 from tenants import accounts
 from tenants import credentials as keys

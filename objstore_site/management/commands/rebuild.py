@@ -17,7 +17,6 @@ from typing import Any
 from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from buckets import default_policy
 from core.config import config, environment
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
@@ -27,6 +26,7 @@ from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
 from objstore_site.rebuild.rebuilding import rebuild
 from objstore_site.rebuild.report import Report
+from storage_nodes import default_policy
 from storage_nodes.node.identity import IDENTITY
 
 

@@ -178,6 +178,7 @@ async def test_without_a_kernel_every_body_is_hashed_by_itself(
     def none() -> None:
         raise Unusable("memory may not be made executable")
 
+    caplog.set_level("INFO")
     monkeypatch.setattr("objects.hashed_together.kernel", none)
     together = Together(threads)
     found = bodies(6)

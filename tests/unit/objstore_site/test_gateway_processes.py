@@ -31,6 +31,8 @@ class Application:
             raise RuntimeError("nothing to open")
         if "patient" in sys.argv:
             os.write(1, b"open %d\n" % os.getpid())  # whole, whoever else writes
+    async def wait_until_broken(self):
+        await asyncio.Event().wait()
     async def close(self):
         print("closed", flush=True)
     async def refuse(self, scope, receive, send):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 
 import pytest
@@ -19,6 +20,9 @@ class Store:
         patient = {"DATABASE_URL": url, "OBJSTORE_DATABASE_CONNECT_TIMEOUT_S": "120"}
         self.lanes = Lanes(Config.from_env(patient).database)
 
+    async def ask(self, question):
+        return await asyncio.to_thread(question)
+
 
 @pytest.fixture
 async def store(module_database: str) -> AsyncIterator[Store]:
@@ -30,7 +34,7 @@ async def store(module_database: str) -> AsyncIterator[Store]:
 async def test_too_few_drives_are_named(store: Store, redis_url: str) -> None:
     readiness = Readiness(store, redis_url, answer_within_s=PATIENCE_S)
 
-    assert await readiness.problems() == ["0 drives active, 1 needed"]
+    assert await readiness.problems() == ["0 drives active, 2 needed"]
     await readiness.close()
 
 

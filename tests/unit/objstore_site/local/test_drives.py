@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 from django.core.management.base import CommandError
 
-from buckets import control, default_policy
-from buckets.models import DefaultPolicy
+from buckets import control
 from core.config import config, override
 from core.errors import ConfigurationError
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
-from storage_nodes.models import Drive
+from storage_nodes import default_policy
+from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import policy
 from tenants.models import Audit, Tenant
 from tests.support.commands import run

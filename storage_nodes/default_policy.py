@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from buckets.models import DefaultPolicy
 from core.config import config
+from storage_nodes.models import DefaultPolicy
 from tenants import audit
 from tenants.models import Audit
 

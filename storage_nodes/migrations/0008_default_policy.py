@@ -5,7 +5,7 @@ from django.db import migrations, models
 
 class Migration(migrations.Migration):
     dependencies = [
-        ("buckets", "0001_initial"),
+        ("storage_nodes", "0007_catch_up"),
     ]
 
     operations = [
