@@ -56,7 +56,7 @@ async def application(scope: dict[str, Any], receive: Any, send: Any) -> None:
 
 async def serve(port: int) -> None:
     """On the gateway's connections."""
-    connection = importlib.import_module("s3.connection")
+    connection = importlib.import_module("s3.http.connection")
     made = connection.Connections(application, keep_alive_s=60, head_s=30, stall_s=60)
     server = await asyncio.get_running_loop().create_server(made, "127.0.0.1", port)
     await server.serve_forever()

@@ -15,7 +15,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from core.malloc import page_aligned
+from core.io.malloc import page_aligned
 from storage_nodes import policy
 from storage_nodes.node.disk import Disk
 

@@ -17,11 +17,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import uvloop
 
-from core.malloc import keep_freed_buffers
-from core.md5 import Md5
-from objects.digests import Hashing
-from objects.draft import Draft
-from objects.hashed_together import Together
+from core.hashing.md5 import Md5
+from core.io.malloc import keep_freed_buffers
+from objects.ingest.digests import Hashing
+from objects.ingest.draft import Draft
+from objects.ingest.hashed_together import Together
 
 BODIES = 32
 PIECE = 256 << 10

@@ -23,10 +23,10 @@ from uuid import UUID, uuid4
 import psycopg
 
 from core import config as configuration
+from journal.format import START, Encoder, JournalHeader
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
-from storage_nodes.journal_format import START, Encoder, JournalHeader
+from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.node.identity import FORMAT, IDENTITY
-from storage_nodes.shard_name import JournalName
 
 ROOT = Path(__file__).resolve().parents[1]
 TABLES = ("tenant", "account_user", "bucket", "zone", "node", "drive", "segment")

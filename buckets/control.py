@@ -20,7 +20,7 @@ from buckets.models import (
     Bucket,
     BucketDocument,
 )
-from buckets.views import BucketEntry, BucketView
+from buckets.values import BucketEntry, BucketView
 from core.config import config
 from core.errors import (
     BucketAlreadyExists,
@@ -32,7 +32,7 @@ from core.errors import (
     TooManyBuckets,
 )
 from core.names import check_bucket_name
-from storage_nodes import default_policy
+from storage_nodes.cluster import default_policy
 from storage_nodes.policy import policy
 from tenants import audit
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 import sys
 
 from core.config import SECTIONS, settings
-from core.config_file import MAX_DEPTH, MAX_SIZE_BYTES
-from core.config_flags import FLAGS
-from core.config_sources import EMPTY_IS_A_VALUE
+from core.settings.file import MAX_DEPTH, MAX_SIZE_BYTES
+from core.settings.flags import FLAGS
+from core.settings.sources import EMPTY_IS_A_VALUE
 
 _EMPTY_EXCEPTIONS = ", ".join(f"`{name}`" for name in EMPTY_IS_A_VALUE)
 HEAD = f"""# Configuration

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from core.config import config
 from core.errors import BadFormat, ConfigurationError
-from core.files import create_durably
+from core.io.files import create_durably
 
 _VERSION = b"\x01"
 _NONCE = 12

@@ -10,9 +10,9 @@ from django.db.models import QuerySet
 from django.db.models.expressions import RawSQL
 from django.http import HttpRequest
 
+from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from django_common.admin_lists import KnownValues, LongList
 from jobs import control
-from jobs.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from jobs.admin_lists import KnownValues, LongList
 from jobs.catalogue import FAMILIES
 from jobs.models import Change, Job, JobDone, JobFamily
 

@@ -6,7 +6,7 @@ from django.apps import AppConfig
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from core.conninfo import reapply_options
+from core.db.conninfo import reapply_options
 
 
 class JobsConfig(AppConfig):

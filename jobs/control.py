@@ -13,7 +13,8 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.db.models.functions import Now
 
-from jobs import queries, statements, trail
+from django_common import statements, trail
+from jobs import queries
 from jobs.catalogue import FAMILIES, Family
 from jobs.enqueue import enqueue
 from jobs.models import CANCELLED, FAILED, LEASED, PAUSED, READY, Job, JobDone, JobFamily

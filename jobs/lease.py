@@ -16,7 +16,8 @@ from django.db import transaction
 
 from core import clock
 from core.errors import LeaseLost
-from jobs import queries, statements
+from django_common import statements
+from jobs import queries
 from jobs.catalogue import FAMILIES, Family
 from jobs.models import CANCELLED, DONE, FAILED, PAUSED
 from jobs.step import Step

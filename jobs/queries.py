@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from jobs import statements
+from django_common import statements
 from jobs.catalogue import Family
 from jobs.models import Job, JobDone
 

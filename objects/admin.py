@@ -11,8 +11,8 @@ from typing import Any
 from django.contrib import admin
 from django.db.models import QuerySet
 
-from jobs.admin_base import ReadOnlyAdmin
-from jobs.admin_lists import LongList
+from django_common.admin_base import ReadOnlyAdmin
+from django_common.admin_lists import LongList
 from objects.models import Extent, Part, Upload, Usage, Version
 
 

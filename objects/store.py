@@ -15,15 +15,15 @@ from typing import Any, ParamSpec, TypeVar
 
 from django.db import InterfaceError, OperationalError, close_old_connections
 
-from core import progress
 from core.config import Config
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
-from objects.commits import Commits, Outcome, Row
-from objects.found import Found, Question
-from objects.identities import buckets, callers
-from objects.intake import Intake
-from objects.lookup import Lookups
+from core.io import progress
+from objects.ingest.intake import Intake
+from objects.metadata.commits import Commits, Outcome, Row
+from objects.metadata.found import Found, Question
+from objects.metadata.identities import buckets, callers
+from objects.metadata.lookup import Lookups
 from objects.recent import Recent
 from objects.segments import Segments
 from storage_nodes.segments import Segments as DriveSegments

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from core import conninfo
 from core.config import Database
+from core.db import conninfo
 
 _NO_SERVER = "postgresql:///objstore?host=/nonexistent"
 # A process that freezes within a transaction holds up the journal for everybody. Commands and jobs

@@ -10,8 +10,8 @@ from celery import Celery
 from celery.signals import setup_logging
 from kombu import Queue
 
-from core import logs
 from core.config import config, default_environment
+from core.observability import logs
 from jobs.catalogue import FAMILIES
 from objstore_site.running import reach_running_store
 

@@ -7,7 +7,7 @@ import importlib
 import importlib.metadata
 import sys
 
-from core.config_flags import settings_parser
+from core.settings.flags import settings_parser
 
 # Imported on demand, so that a storage node does not load Django.
 _MODULES = {"run": "objstore_site.local.__main__", "serve": "objstore_site.serve"}

@@ -9,8 +9,8 @@ from django.core.management import execute_from_command_line, get_commands
 from django.db.utils import OperationalError
 
 from core.config import config, default_environment
-from core.config_flags import consume_flags
 from core.errors import ConfigurationError
+from core.settings.flags import consume_flags
 from objstore_site.running import reach_running_store
 
 # What needs no database.

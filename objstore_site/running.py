@@ -14,7 +14,7 @@ from pathlib import Path
 
 from core import config as configuration
 from core.errors import ConfigurationError
-from core.files import replace_durably
+from core.io.files import replace_durably
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -16,13 +16,13 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from core import logs
 from core.config import config, default_environment
-from core.config_flags import consume_flags, settings_parser
 from core.errors import ConfigurationError
+from core.observability import logs
+from core.settings.flags import consume_flags, settings_parser
 from objstore_site.local.drives import node_drives
+from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
-from objstore_site.usable import refuse_unusable_settings
 
 # Background work yields to the data path where Linux compares processes. Where it compares sessions
 # first (sched(7), "The autogroup feature"), each keeps its share.
@@ -31,15 +31,15 @@ BACKGROUND_NICE = 10
 
 def gateway(arguments: argparse.Namespace) -> None:
     """The S3 port: a few worker processes of one plain ASGI application."""
-    _module("safety").refuse_unsafe_database(config())
-    _module("gateway").serve(config())
+    _module("processes.safety").refuse_unsafe_database(config())
+    _module("processes.gateway").serve(config())
 
 
 def console(arguments: argparse.Namespace) -> None:
     """The console port: Django."""
-    _module("safety").refuse_unsafe_database(config())
+    _module("processes.safety").refuse_unsafe_database(config())
     os.nice(BACKGROUND_NICE // 2)
-    _module("web").serve_console(config())
+    _module("console.web").serve_console(config())
 
 
 def node(arguments: argparse.Namespace) -> None:
@@ -76,7 +76,7 @@ def dispatcher(arguments: argparse.Namespace) -> None:
 def metrics(arguments: argparse.Namespace) -> None:
     """The metrics port."""
     os.nice(BACKGROUND_NICE)
-    _become("objstore_site.metrics_port")
+    _become("objstore_site.processes.metrics_port")
 
 
 ROLES: dict[str, Callable[[argparse.Namespace], None]] = {

@@ -7,7 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from core.config import config
-from core.redis_url import RedisAddress
+from core.settings.redis_url import RedisAddress
 from objstore_site.addresses import django_database
 
 _config = config()
@@ -50,7 +50,7 @@ MIDDLEWARE = [
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "axes.middleware.AxesMiddleware",
-    "objstore_site.questions.Unanswered",
+    "objstore_site.console.questions.Unanswered",
 ]
 
 ROOT_URLCONF = "objstore_site.urls"
@@ -90,7 +90,7 @@ AXES_LOCKOUT_PARAMETERS = ["username", "ip_address"]
 AXES_FAILURE_LIMIT = _config.console.login_failures
 AXES_COOLOFF_TIME = timedelta(seconds=_config.console.lockout_s)
 AXES_COOLOFF_MESSAGE = "Too many failed log-ins. Try again later."
-AXES_CLIENT_IP_CALLABLE = "objstore_site.peers.address"
+AXES_CLIENT_IP_CALLABLE = "objstore_site.console.peers.address"
 # What is tried during a lock-out neither prolongs it nor leaves a row.
 AXES_RESET_COOL_OFF_ON_FAILURE_DURING_LOCKOUT = False
 AXES_DISABLE_ACCESS_LOG = True
@@ -121,7 +121,8 @@ REST_FRAMEWORK = {
     "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAdminUser"],
 }
 
-# Logging is set up by each entry point (core.logs), JSON on standard error; Django adds nothing.
+# Logging is set up by each entry point (core.observability.logs), JSON on standard error; Django
+# adds nothing.
 LOGGING_CONFIG = None
 
 # Celery carries job ids; the row decides. See jobs/ for what a delivery means.

@@ -8,7 +8,7 @@ from typing import Any
 from django.core.wsgi import get_wsgi_application
 
 from core.config import default_environment
-from objstore_site.questions import limit_statements
+from objstore_site.console.questions import limit_statements
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
 _django = get_wsgi_application()

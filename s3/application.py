@@ -1,7 +1,7 @@
 """One gateway process: opens the store, serves requests through `Gateway`, closes what it opened.
 
 Here: what a worker opens and closes. Not here: a request (s3.gateway), connections
-(s3.connection), the processes (objstore_site.gateway).
+(s3.http.connection), the processes (objstore_site.processes.gateway).
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ import gc
 import logging
 from collections.abc import Awaitable
 
-from core import metrics
 from core.config import Config
-from core.logs import set_up
+from core.observability import metrics
+from core.observability.logs import set_up
 from objects.store import Store
-from s3.access_log import AccessLog
-from s3.body import Receive
 from s3.gateway import Gateway, Scope, Send
+from s3.request.body import Receive
+from s3.worker.access_log import AccessLog
 from tenants.keyring import keyring
 
 log = logging.getLogger("s3.gateway")

@@ -3,7 +3,8 @@
 """
 
 from s3.handlers.absent import StandIn
-from s3.operations import TABLE, Operation
+from s3.operations import TABLE, is_implemented
+from s3.wire import Operation
 
 HEAD = """# S3 compatibility
 
@@ -119,7 +120,7 @@ def page() -> str:
 
 def _summary() -> str:
     names = {row.name for row in TABLE}
-    served = {row.name for row in TABLE if row.implemented}
+    served = {row.name for row in TABLE if is_implemented(row)}
     return f"{len(served)} of {len(names)} operations are served.\n"
 
 

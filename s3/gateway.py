@@ -1,8 +1,8 @@
 """The gateway: a plain ASGI application that carries one S3 request from its head to its last byte.
 
 Here: parse, match, gate, body, handler, answer; what every request is counted and logged as. Not
-here: each of these steps (s3.target, s3.operations, s3.gate, s3.framing, s3.render), start and stop
-of a worker (s3.application).
+here: each of these steps (s3.request.target, s3.operations, s3.auth.gate, s3.request.framing,
+s3.render), start and stop of a worker (s3.application).
 
 Promise: every request gets one answer and one line in the access log; a body is read only after the
 gate has admitted the request; an answer that fails half-way breaks the connection, so that no
@@ -18,7 +18,6 @@ from http import HTTPStatus
 from time import monotonic
 from typing import Any
 
-from core import metrics
 from core.config import Config
 from core.errors import (
     BadRequest,
@@ -29,22 +28,23 @@ from core.errors import (
     SlowDown,
     StoreError,
 )
-from core.progress import StallWatchdog
-from core.streams import EMPTY
+from core.io.progress import StallWatchdog
+from core.io.streams import EMPTY
+from core.observability import metrics
 from objects.store import Store
-from s3 import hoisted, request_headers, target
-from s3.access_log import AccessLog
-from s3.body import Incoming, Receive, Watch, drain
-from s3.framing import Framing
-from s3.gate import Gate
+from s3.auth.gate import Gate
+from s3.auth.judgement import let_go, reconsider
 from s3.handlers import absent
-from s3.health import Readiness
-from s3.judgement import let_go, reconsider
 from s3.matching import is_ignored, match
-from s3.operations import Level, Operation
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
-from s3.wire import Call, Header, Reply, Stream
-from s3.write_health import WriteHealth
+from s3.request import headers as request_headers
+from s3.request import hoisted, target
+from s3.request.body import Incoming, Receive, Watch, drain
+from s3.request.framing import Framing
+from s3.wire import Call, Header, Level, Operation, Reply, Stream
+from s3.worker.access_log import AccessLog
+from s3.worker.health import Readiness
+from s3.worker.write_health import WriteHealth
 
 log = logging.getLogger("s3.gateway")
 

@@ -11,9 +11,10 @@ from collections.abc import Container, Iterable, Mapping
 from itertools import combinations
 
 from core.errors import InvalidArgument, MethodNotAllowed, OperationNotImplemented
-from s3 import hoisted
-from s3.operations import TABLE, Level, Operation
-from s3.target import TAG_KEYS
+from s3.operations import TABLE
+from s3.request import hoisted
+from s3.request.target import TAG_KEYS
+from s3.wire import Level, Operation
 
 # Query names that only parametrise an operation and never choose one.
 PARAMETERS = frozenset(

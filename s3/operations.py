@@ -1,6 +1,6 @@
 """Every operation of S3, one line each: how it is recognised, who may do it, who answers it.
 
-Here: the table. Not here: finding the row a request means (s3.matching), authentication (s3.gate),
+Here: the table. Not here: finding the row a request means (s3.matching), authentication (s3.auth.gate),
 the answers themselves (s3.handlers).
 
 Metrics labels, policy actions and docs/s3-compatibility.md all derive from this table.
@@ -10,8 +10,7 @@ Metrics labels, policy actions and docs/s3-compatibility.md all derive from this
 # ruff: noqa: E501
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
-from typing import Literal
+from dataclasses import replace
 
 from s3.handlers import (
     absent,
@@ -30,33 +29,12 @@ from s3.handlers import (
     service,
     tagging,
 )
-from s3.wire import Handler
-
-Level = Literal["service", "control", "bucket", "object"]
-Body = Literal["none", "xml", "payload"]
+from s3.wire import BodyKind, Handler, Level, Operation
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
-class Operation:
-    """One row: `query` names its subresources, `optional` those it also takes as parameters."""
-
-    name: str
-    method: str
-    level: Level
-    query: tuple[str, ...]
-    optional: tuple[str, ...]
-    header: str
-    action: str
-    wants_version: bool
-    body: Body
-    handler: Handler
-    public: bool
-    rechecked: bool  # it does nothing but one commit, which checks all it was decided with
-
-    @property
-    def implemented(self) -> bool:
-        """Say whether the operation does what S3 says, rather than refuse or report absence."""
-        return not isinstance(self.handler, absent.StandIn)
+def is_implemented(operation: Operation) -> bool:
+    """Say whether the operation does what S3 says, rather than refuse or report absence."""
+    return not isinstance(operation.handler, absent.StandIn)
 
 
 def _rows(
@@ -68,7 +46,7 @@ def _rows(
     action: str | None = None,
     handler: Handler = absent.not_implemented,
     wants_version: bool = False,
-    body: Body = "none",
+    body: BodyKind = "none",
     optional: str = "",
     header: str = "",
     versioned: str = "",

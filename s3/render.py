@@ -17,8 +17,8 @@ import psycopg
 
 from core import clock
 from core.errors import InternalError, ServiceUnavailable, StoreError
+from s3.shapes.xml import escape
 from s3.wire import XML, Header, Reply, check_value
-from s3.xml import escape
 
 _VALUE = itemgetter(1)
 _SERVER: Header = (b"server", b"objstore")

@@ -1,7 +1,8 @@
 """What the gateway hands a handler, and what a handler hands back.
 
 Here: `Call`, `Reply`, the handler's type, and the one place that turns text into header bytes.
-Not here: parsing (s3.target), authentication (s3.gate), sending (s3.gateway, s3.render).
+Not here: parsing (s3.request.target), authentication (s3.auth.gate), sending (s3.gateway,
+s3.render).
 
 A handler is called only with an authenticated, looked-up call; it returns a `Reply` or raises a
 `StoreError`.
@@ -10,14 +11,14 @@ A handler is called only with an authenticated, looked-up call; it returns a `Re
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, Protocol
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from core.errors import InvalidRequest
-from core.streams import Body
+from core.io.streams import Body
 
 if TYPE_CHECKING:
-    from objects.found import Found
-    from s3.operations import Operation
+    from objects.metadata.found import Found
 
 Header = tuple[bytes, bytes]
 
@@ -129,6 +130,26 @@ class Reply:
 
 
 Handler = Callable[[Call, Any], Awaitable[Reply]]
+Level = Literal["service", "control", "bucket", "object"]
+BodyKind = Literal["none", "xml", "payload"]
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Operation:
+    """One row: `query` names its subresources, `optional` those it also takes as parameters."""
+
+    name: str
+    method: str
+    level: Level
+    query: tuple[str, ...]
+    optional: tuple[str, ...]
+    header: str
+    action: str
+    wants_version: bool
+    body: BodyKind
+    handler: Handler
+    public: bool
+    rechecked: bool  # it does nothing but one commit, which checks all it was decided with
 
 
 def header(name: bytes, value: str) -> Header:

@@ -7,8 +7,8 @@ weight here. Everything else is observed.
 from django import forms
 from django.contrib import admin
 
-from jobs.admin_base import KeptAdmin, ReadOnlyAdmin
-from jobs.admin_lists import KnownValues, LongList
+from django_common.admin_base import KeptAdmin, ReadOnlyAdmin
+from django_common.admin_lists import KnownValues, LongList
 from storage_nodes.models import MOST_WEIGHT, DefaultPolicy, Drive, Node, Zone
 from storage_nodes.policy import OFFERED
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentShard

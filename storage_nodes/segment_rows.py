@@ -19,21 +19,22 @@ INSERT INTO segment (id, storage_policy, layout, state, epoch, owner, lease_unti
                      confirmed, cell_size)
 VALUES (%s, %s, %s, %s, 1, %s, now() + make_interval(secs => %s), %s, %s, %s)
 """
+# IS TRUE keeps the planner from walking the partial index on state instead of probing by id.
 _RENEW = """
 UPDATE segment s SET
     lease_until = now() + make_interval(secs => %s),
     size = greatest(s.size, %s), confirmed = coalesce(%s::bigint[], s.confirmed)
-WHERE s.id = %s AND s.owner = %s AND s.state IN ('open', 'writing') RETURNING s.id
+WHERE s.id = %s AND s.owner = %s AND (s.state IN ('open', 'writing')) IS TRUE RETURNING s.id
 """
 _SEAL = "SELECT segment_seal(%s, %s, %s, %s, %s::bigint[])"
 _FINISH = """
 UPDATE segment SET size = %s, drives = %s, confirmed = coalesce(%s::bigint[], confirmed),
                    changed = now()
-WHERE id = %s AND owner = %s AND state = 'writing' RETURNING id
+WHERE id = %s AND owner = %s AND (state = 'writing') IS TRUE RETURNING id
 """
 _ABANDON = """
 UPDATE segment SET state = 'dead', owner = NULL, lease_until = NULL, changed = now()
-WHERE id = ANY(%s) AND owner = %s AND state = 'writing'
+WHERE id = ANY(%s) AND owner = %s AND (state = 'writing') IS TRUE RETURNING id
 """
 _FRESH = "SELECT layout, state, epoch, drives, size, cell_size FROM segment WHERE id = %s"
 _NOTICED = """
@@ -43,7 +44,7 @@ _NOTICED = """
 
 
 class Lanes(Protocol):
-    """What is needed of `core.database.Lanes`."""
+    """What is needed of `core.db.pools.Lanes`."""
 
     async def fetch(
         self, role: str, sql: str, params: Any = None, *, writes: bool | None = None

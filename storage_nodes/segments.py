@@ -16,26 +16,26 @@ from typing import Any, Literal
 from uuid import UUID
 
 from core.config import NEVER, Config
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.errors import InvalidArgument
-from core.malloc import keep_freed_buffers
+from core.io.malloc import keep_freed_buffers
 from core.names import new_id
-from storage_nodes.batches import SMALLEST, Batches
-from storage_nodes.capacity import is_full
-from storage_nodes.damage import Damage
-from storage_nodes.fleet import Avoided, Fleet
-from storage_nodes.inventory import Inventory
+from storage_nodes.cluster.capacity import is_full
+from storage_nodes.cluster.fleet import Avoided, Fleet
+from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.located import Located, Stored
-from storage_nodes.own_segments import OwnSegments
-from storage_nodes.pack import Later
-from storage_nodes.packs import Packs, Payload
 from storage_nodes.policy import Ack, policy
-from storage_nodes.race import Pace
-from storage_nodes.reader import Reader
+from storage_nodes.read.damage import Damage
+from storage_nodes.read.race import Pace
+from storage_nodes.read.reader import Reader
+from storage_nodes.read.shard_reads import ShardReads
+from storage_nodes.read.stream import Refresh, Stream
 from storage_nodes.segment_rows import SegmentRows
-from storage_nodes.segment_writer import SegmentWriter
-from storage_nodes.shard_reads import ShardReads
-from storage_nodes.stream import Refresh, Stream
+from storage_nodes.write.batches import SMALLEST, Batches
+from storage_nodes.write.own_segments import OwnSegments
+from storage_nodes.write.pack import Later
+from storage_nodes.write.packs import Packs, Payload
+from storage_nodes.write.segment_writer import SegmentWriter
 
 log = logging.getLogger(__name__)
 

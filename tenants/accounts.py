@@ -16,7 +16,7 @@ from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from core.names import random_hex
 from tenants import access, audit, credentials
 from tenants.models import AccountUser, Tenant
-from tenants.views import Issued, TenantView, UserView
+from tenants.values import Issued, TenantView, UserView
 
 ROOT = "root"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@ -]{0,62}[A-Za-z0-9]|[A-Za-z0-9]")

@@ -13,8 +13,8 @@ from django.contrib import admin
 from django.db.models import JSONField
 
 from core.errors import StoreError
-from jobs.admin_base import KeptAdmin
-from jobs.admin_lists import LongList
+from django_common.admin_base import KeptAdmin
+from django_common.admin_lists import LongList
 from tenants import access, accounts
 from tenants.models import AccessKey, AccountUser, Audit, Tenant
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from django.dispatch import receiver
 
-from jobs import trail
+from django_common import trail
 from tenants.models import Audit
 
 

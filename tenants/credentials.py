@@ -18,7 +18,7 @@ from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from tenants import audit
 from tenants.keyring import keyring
 from tenants.models import AccessKey, AccountUser, Audit
-from tenants.views import Issued, KeyView
+from tenants.values import Issued, KeyView
 
 # Base 32 as AWS writes it: nothing that looks like something else.
 _ID_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"

@@ -17,12 +17,12 @@ from dataclasses import dataclass, replace
 
 from core.config import config
 from core.errors import StoreError
-from storage_nodes import layouts, rebuild, retired
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.copies import Copies
-from storage_nodes.layouts import SegmentRow
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import layouts, rebuild, retired
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import policy
-from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from workers.named import copies_of
 from workers.storage import Storage, run

@@ -13,7 +13,7 @@ from typing import Any
 from celery.beat import Scheduler
 from django.db import Error, connection
 
-from jobs import statements
+from django_common import statements
 from jobs.catalogue import FAMILIES
 
 log = logging.getLogger(__name__)

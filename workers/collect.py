@@ -19,15 +19,16 @@ from core import clock
 from core.config import config
 from core.errors import StoreError
 from core.failpoints import declare
-from jobs import control, statements
+from django_common import statements
+from jobs import control
 from jobs.catalogue import COLLECT, ENCODE, REPAIR
 from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
-from objects import rewrite
-from storage_nodes import garbage, layouts, orphans, retired
-from storage_nodes.layouts import SegmentRow
-from storage_nodes.retired import RetiredRow
-from storage_nodes.shard_name import ShardName
+from objects.maintenance import rewrite
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import garbage, layouts, orphans, retired
+from storage_nodes.maintenance.layouts import SegmentRow
+from storage_nodes.maintenance.retired import RetiredRow
 from workers import adoption
 from workers.context import Context
 from workers.registry import handles

@@ -20,12 +20,12 @@ from jobs import control
 from jobs.catalogue import COMPACT, REPAIR
 from jobs.enqueue import enqueue
 from jobs.step import Step
-from objects import rewrite
-from objects.rewrite import Sparse
-from storage_nodes import coded_space, layouts
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.gather import Gathering
-from storage_nodes.layouts import SegmentRow
+from objects.maintenance import rewrite
+from objects.maintenance.rewrite import Sparse
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.maintenance import coded_space, layouts
+from storage_nodes.maintenance.gather import Gathering
+from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import policy
 from storage_nodes.stores.base import Purpose
 from workers import targets

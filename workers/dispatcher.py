@@ -18,7 +18,8 @@ from django.db import Error, connection
 
 from core import clock, failpoints
 from core.config import config
-from jobs import queries, statements
+from django_common import statements
+from jobs import queries
 from jobs.catalogue import FAMILIES, LONGEST_WAIT_S
 from workers.gauges import Gauges
 from workers.tasks import Due, lying, publish

@@ -20,12 +20,12 @@ from core.names import new_id
 from jobs.catalogue import ENCODE, REPAIR
 from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
-from objects import rewrite
-from storage_nodes import copies, encoder, layouts
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.copies import Copies, Space
-from storage_nodes.gather import Gathering, gathered_size
-from storage_nodes.layouts import SegmentRow
+from objects.maintenance import rewrite
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.maintenance import copies, encoder, layouts
+from storage_nodes.maintenance.copies import Copies, Space
+from storage_nodes.maintenance.gather import Gathering, gathered_size
+from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy, policy
 from workers import targets
 from workers.context import Context

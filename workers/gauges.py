@@ -5,13 +5,15 @@ Here: gauges read from tables. Not here: counters, which the process that counts
 
 from __future__ import annotations
 
-from core import clock, metrics
+from core import clock
 from core.config import config
-from jobs import queries, statements
+from core.observability import metrics
+from django_common import statements
+from jobs import queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES
+from journal import queries as journal_rows
 from storage_nodes.models import Drive, Node
-from workers import journal_rows
 
 MEASURE_EVERY_S = 10.0
 # More buckets than this are not listed one by one: a label per bucket has its price.

@@ -25,11 +25,11 @@ from core.failpoints import declare
 from jobs.catalogue import JOURNAL
 from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
-from storage_nodes import journal_files
-from storage_nodes.journal_files import COPIES, Writing, new_attempt
-from storage_nodes.journal_format import Encoder, JournalHeader, Place
-from storage_nodes.shard_name import JournalName, Kind
-from workers import journal_rows as rows
+from journal import files as journal_files
+from journal import queries as rows
+from journal.files import COPIES, Writing, new_attempt
+from journal.format import Encoder, JournalHeader, Place
+from storage_nodes.formats.shard_name import JournalName, Kind
 from workers import stopping
 from workers.context import Context
 from workers.registry import handles

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from jobs.step import GiveUp
-from objects import rewrite
-from storage_nodes import copies
-from storage_nodes.copies import Copies
-from storage_nodes.layouts import SegmentRow
+from objects.maintenance import rewrite
+from storage_nodes.maintenance import copies
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.layouts import SegmentRow
 
 
 def copies_of(row: SegmentRow) -> Copies:

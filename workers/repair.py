@@ -24,12 +24,13 @@ from core.failpoints import declare
 from core.wording import counted
 from jobs.catalogue import REPAIR
 from jobs.step import NotYet, Step
-from storage_nodes import copies, layouts, placement, rebuild, returning
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.copies import Copies
-from storage_nodes.layouts import SegmentRow
-from storage_nodes.shard_file import ShardHeader
-from storage_nodes.shard_name import ShardName
+from storage_nodes.cluster import placement
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_file import ShardHeader
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import copies, layouts, rebuild, returning
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.layouts import SegmentRow
 from workers.adoption import adopt_any, is_whole, layout_of, spread
 from workers.context import Context
 from workers.registry import handles

@@ -14,9 +14,10 @@ from uuid import UUID
 
 from django.db import Error, connection
 
-from core import clock, metrics
+from core import clock
 from core.config import config
 from core.errors import LeaseLost, StoreError
+from core.observability import metrics
 from jobs.lease import Lease
 from jobs.models import CANCELLED, DONE
 from jobs.step import GiveUp, NotYet, Step

@@ -12,7 +12,7 @@ from typing import Any
 from core.failpoints import declare
 from jobs.catalogue import SEAL
 from jobs.step import Step
-from storage_nodes import layouts
+from storage_nodes.maintenance import layouts
 from workers.context import Context
 from workers.registry import handles
 

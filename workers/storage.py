@@ -13,14 +13,14 @@ from concurrent.futures import Future
 from typing import Any, Protocol, TypeVar
 from uuid import UUID
 
-from core import bridge
 from core.config import config
-from core.database import Lanes
-from core.malloc import keep_freed_buffers
-from storage_nodes.fleet import Avoided
-from storage_nodes.inventory import Inventory
+from core.db.pools import Lanes
+from core.io import bridge
+from core.io.malloc import keep_freed_buffers
+from storage_nodes.cluster.fleet import Avoided
+from storage_nodes.cluster.inventory import Inventory
+from storage_nodes.cluster.placement import Candidate
 from storage_nodes.node import keyfile
-from storage_nodes.placement import Candidate
 from storage_nodes.stores.base import ShardStore
 
 Result = TypeVar("Result")

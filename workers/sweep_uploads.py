@@ -17,7 +17,7 @@ from core.failpoints import declare
 from jobs import queries
 from jobs.catalogue import SWEEP_UPLOADS
 from jobs.step import Step
-from objects import stale_uploads
+from objects.maintenance import stale_uploads
 from workers.context import Context
 from workers.registry import handles
 

@@ -14,12 +14,12 @@ from uuid import UUID
 
 from core.config import config
 from core.failpoints import declare
-from objects import rewrite
-from storage_nodes import encoder, layouts
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.gather import Gathering
-from storage_nodes.layouts import SegmentRow
-from storage_nodes.placement import place
+from objects.maintenance import rewrite
+from storage_nodes.cluster.placement import place
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.maintenance import encoder, layouts
+from storage_nodes.maintenance.gather import Gathering
+from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy
 from storage_nodes.stores.base import Purpose
 from workers.context import Context

@@ -18,8 +18,8 @@ from celery import Task, current_app, shared_task
 from celery.signals import worker_init
 from django.db import close_old_connections, connection
 
-from core import metrics
 from core.config import config
+from core.observability import metrics
 from jobs.catalogue import FAMILIES, Family
 from workers.registry import handler_of
 from workers.runner import run_job

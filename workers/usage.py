@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs import statements
+from django_common import statements
 from jobs.catalogue import USAGE
 from jobs.step import Step
 from workers.context import Context

@@ -17,7 +17,8 @@ from celery.worker import state
 from django.db import Error, connection
 
 from core import clock
-from jobs import queries, statements
+from django_common import statements
+from jobs import queries
 from jobs.catalogue import FAMILIES
 from workers import stopping
 

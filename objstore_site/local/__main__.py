@@ -8,9 +8,9 @@ import importlib
 import sys
 
 from core.config import apply_flags, config
-from core.config_flags import consume_flags, settings_parser
-from core.config_sources import RawValue
 from core.errors import ConfigurationError
+from core.settings.flags import consume_flags, settings_parser
+from core.settings.sources import RawValue
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
 

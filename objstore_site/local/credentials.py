@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from core.config import Config
-from core.files import create_durably, replace_durably
+from core.io.files import create_durably, replace_durably
 from objstore_site.running import reachable
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from core.config import Config
 from core.errors import ConfigurationError
-from core.files import replace_durably
+from core.io.files import replace_durably
 from storage_nodes.node.identity import IDENTITY
 
 _FILE = "drives.json"

@@ -41,7 +41,7 @@ LOADED = (
     "celery.worker.consumer",
     "workers.beat",
     "workers.dispatcher",
-    "objstore_site.web",
+    "objstore_site.console.web",
     "objstore_site.wsgi",
 )
 _MOST_BYTES = 64 << 10

@@ -13,7 +13,7 @@ from django.db import transaction
 
 from core.config import Config
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
-from storage_nodes import default_policy, registration
+from storage_nodes.cluster import default_policy, registration
 from storage_nodes.models import Drive
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import DriveRefused, read_identity

@@ -14,14 +14,14 @@ from objstore_site.local.fork_server import ForkServer
 from objstore_site.local.home import Home
 from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.marks import MARK
+from objstore_site.processes.safety import JOURNAL_WORKERS
 from objstore_site.running import Servers
-from objstore_site.safety import JOURNAL_WORKERS
 
 # The directory that holds our packages: the checkout, or site-packages.
 REPOSITORY = Path(__file__).resolve().parent.parent.parent
 # glibc keeps freed memory in an arena per thread, and what large bodies leave there makes a process
 # grow without end. Gateways and workers, which need their buffers again at once, then keep more of
-# it themselves (core/malloc.py). The image and the units say the same.
+# it themselves (core/io/malloc.py). The image and the units say the same.
 MALLOC = {
     "MALLOC_ARENA_MAX": "2",
     "MALLOC_MMAP_THRESHOLD_": "262144",

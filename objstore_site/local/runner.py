@@ -21,7 +21,6 @@ from time import monotonic
 from types import FrameType
 
 from core.config import Config
-from objstore_site import safety
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint
@@ -31,8 +30,9 @@ from objstore_site.local.plan import Plan
 from objstore_site.local.ports import refuse_taken_ports
 from objstore_site.local.servers import LocalServers
 from objstore_site.local.terminal import Terminal
+from objstore_site.processes import safety
+from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import forget_servers, write_servers
-from objstore_site.usable import refuse_unusable_settings
 
 READY_WITHIN_S = 180.0
 # A process that dies this often before the store is ready will not get better by itself.

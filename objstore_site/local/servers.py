@@ -9,8 +9,8 @@ from objstore_site.local import programs
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres, create_database, is_alive
 from objstore_site.local.redis import EmbeddedRedis
+from objstore_site.processes.safety import connections_needed
 from objstore_site.running import Servers
-from objstore_site.safety import connections_needed
 
 # Room for an operator's commands beside what the store opens.
 SPARE_CONNECTIONS = 30

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from core.errors import InvalidRequest, MethodNotAllowed, OperationNotImplemented, StoreError
 from objects.store import Store
-from s3 import xml
+from s3.shapes import xml
 from s3.wire import Call, Reply, xml_reply
 
 

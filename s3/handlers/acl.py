@@ -9,16 +9,16 @@ from core.errors import (
     OperationNotImplemented,
     UnexpectedContent,
 )
-from objects import tagging
+from objects.services import tagging
 from objects.store import Store
-from s3.bodies import read_document
-from s3.controlling import change
-from s3.described import version_header
-from s3.existing import existing
+from s3.auth.ownership import check_acl, is_enforced
+from s3.handlers.controlling import change
+from s3.handlers.described import version_header
+from s3.handlers.existing import existing
 from s3.handlers.listing import owner_of
-from s3.ownership import check_acl, is_enforced
+from s3.request.bodies import read_document
+from s3.request.subject import bucket_of, key_of
 from s3.shapes.acl import BUCKET_CANNED, OBJECT_CANNED, acl_result, checked_canned, parse_acl
-from s3.subject import bucket_of, key_of
 from s3.wire import Call, Reply, xml_reply
 
 KIND = "acl"

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument, InvalidRequest
 from objects.store import Store
-from s3.conditions import told_date
-from s3.described import version_header
-from s3.existing import existing
-from s3.paging import number
+from s3.handlers.described import version_header
+from s3.handlers.existing import existing
+from s3.request.conditions import told_date
+from s3.request.paging import number
+from s3.request.subject import bucket_of
 from s3.shapes.attributes import (
     ASKABLE,
     AttributePart,
@@ -17,12 +18,11 @@ from s3.shapes.attributes import (
     attributes_result,
     checksum_shown,
 )
-from s3.subject import bucket_of
+from s3.shapes.xml import element
 from s3.wire import Call, Header, Reply, xml_reply
-from s3.xml import element
 
 if TYPE_CHECKING:
-    from objects.found import VersionView
+    from objects.metadata.found import VersionView
 
 MAX_PARTS = 1000
 

@@ -17,17 +17,17 @@ from core.errors import (
 )
 from core.names import check_bucket_name
 from objects.store import Store
-from s3.bodies import read_document
-from s3.controlling import change
+from s3.auth.ownership import OWNERSHIP
 from s3.handlers import acl, bucket_tagging
-from s3.ownership import OWNERSHIP
+from s3.handlers.controlling import change
+from s3.request.bodies import read_document
+from s3.request.subject import bucket_of
 from s3.shapes import buckets as shapes
 from s3.shapes.acl import BUCKET_CANNED, checked_canned
-from s3.subject import bucket_of
 from s3.wire import XML, Call, Reply, header, xml_reply
 
 if TYPE_CHECKING:
-    from buckets.views import BucketView
+    from buckets.values import BucketView
 
 _ACL = "x-amz-acl"
 _OWNERSHIP = "x-amz-object-ownership"

@@ -8,8 +8,10 @@ from collections.abc import Callable, Mapping
 from buckets import control
 from core.errors import NoSuchTagSet
 from objects.store import Store
-from s3.bodies import read_document
-from s3.controlling import change
+from s3.handlers.controlling import change
+from s3.request.bodies import read_document
+from s3.request.subject import bucket_of
+from s3.request.target import tag_keys
 from s3.shapes.tagging import (
     few_enough,
     parse_bucket_tags,
@@ -17,8 +19,6 @@ from s3.shapes.tagging import (
     tagging_result,
     tags_for_resource_result,
 )
-from s3.subject import bucket_of
-from s3.target import tag_keys
 from s3.wire import Call, Reply, xml_reply
 
 KIND = "tagging"

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 from urllib.parse import unquote_to_bytes
 
-from core import checksums
 from core.errors import (
     AccessDenied,
     InvalidArgument,
@@ -18,24 +17,25 @@ from core.errors import (
     NoSuchKey,
     NoSuchVersion,
 )
+from core.hashing import checksums
 from core.names import check_key, is_bucket_name
 from core.ranges import ByteRange
-from objects import copy
-from objects.draft import Draft
-from objects.found import Question
+from objects.ingest.draft import Draft
+from objects.metadata.found import Question
+from objects.services import copy
 from objects.store import Store
-from s3 import drafts
-from s3.conditions import SOURCE_HEADERS, judge_source
-from s3.described import new_version_header
+from s3.auth.permission import ask_again, may_in, require_in, require_too
+from s3.handlers import drafts
+from s3.handlers.described import new_version_header
 from s3.handlers.parts import part_number
-from s3.permission import ask_again, may_in, require_in, require_too
+from s3.request.conditions import SOURCE_HEADERS, judge_source
+from s3.request.subject import key_of
 from s3.shapes.copying import copy_object_result, copy_part_result
-from s3.subject import key_of
 from s3.wire import Call, Header, Reply, xml_reply
 
 if TYPE_CHECKING:
-    from buckets.views import BucketView
-    from objects.found import Found, VersionView
+    from buckets.values import BucketView
+    from objects.metadata.found import Found, VersionView
 
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
 _SOURCE_ENCRYPTION = "x-amz-copy-source-server-side-encryption"

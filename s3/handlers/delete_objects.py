@@ -6,13 +6,13 @@ from collections.abc import Iterable
 
 from core.errors import AccessDenied, NoSuchBucket, StoreError
 from core.names import check_key
-from objects import delete
-from objects.delete import Entry
-from objects.draft import Conditions
-from objects.found import Found
+from objects.ingest.draft import Conditions
+from objects.metadata.found import Found
+from objects.services import delete
+from objects.services.delete import Entry
 from objects.store import Store
-from s3.bodies import parsed, read_document
-from s3.permission import ask_again, may, require_in
+from s3.auth.permission import ask_again, may, require_in
+from s3.request.bodies import parsed, read_document
 from s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete
 from s3.wire import Call, Reply, xml_reply
 

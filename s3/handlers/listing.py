@@ -6,17 +6,17 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument
-from objects import listing
+from objects.services import listing
 from objects.store import Store
-from s3.paging import limit, read_token, write_token
+from s3.request.paging import limit, read_token, write_token
+from s3.request.subject import bucket_of
 from s3.shapes.buckets import Party
 from s3.shapes.listing import Asked, objects_result, objects_v2_result, versions_result
 from s3.shapes.names import Encoder
-from s3.subject import bucket_of
 from s3.wire import Call, Header, Reply, header, xml_reply
 
 if TYPE_CHECKING:
-    from buckets.views import BucketView
+    from buckets.values import BucketView
 
 PAGE = 1000
 

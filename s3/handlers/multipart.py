@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from core import checksums
 from core.errors import InvalidArgument, InvalidRequest
+from core.hashing import checksums
 from core.names import is_hex
-from objects import multipart, uploads
-from objects.assembly import MAX_OBJECT_BYTES
+from objects.services import multipart, uploads
+from objects.services.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
-from s3 import drafts
-from s3.bodies import parsed, read_whole
-from s3.described import new_version_header
+from s3.handlers import drafts
+from s3.handlers.described import new_version_header
 from s3.handlers.listing import owner_of
-from s3.paging import limit, number
+from s3.request.bodies import parsed, read_whole
+from s3.request.paging import limit, number
+from s3.request.subject import bucket_of, key_of
 from s3.shapes import multipart as shapes
 from s3.shapes.names import Encoder
-from s3.subject import bucket_of, key_of
 from s3.wire import Call, Header, Reply, header, xml_reply
 
 MAX_UPLOADS = 1000

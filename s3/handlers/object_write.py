@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
-from objects import delete, write
+from objects.services import delete, write
 from objects.store import Store
-from s3 import drafts
-from s3.described import new_version_header, version_header
-from s3.subject import bucket_of, key_of
+from s3.handlers import drafts
+from s3.handlers.described import new_version_header, version_header
+from s3.request.subject import bucket_of, key_of
 from s3.wire import Call, Header, Reply
 
 

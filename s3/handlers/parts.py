@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from objects import multipart, uploads
+from objects.services import multipart, uploads
 from objects.store import Store
-from s3 import drafts
+from s3.handlers import drafts
 from s3.handlers.listing import owner_of
 from s3.handlers.object_write import checksum_echo
-from s3.paging import limit
+from s3.request.paging import limit
+from s3.request.subject import bucket_of, key_of
 from s3.shapes import multipart as shapes
 from s3.shapes.names import Encoder
-from s3.subject import bucket_of, key_of
 from s3.wire import Call, Reply, xml_reply
 
 MAX_PARTS = 1000

@@ -5,7 +5,7 @@ from __future__ import annotations
 from buckets import control
 from core.errors import AccessDenied, InvalidArgument
 from objects.store import Store
-from s3.paging import number, read_token, write_token
+from s3.request.paging import number, read_token, write_token
 from s3.shapes.buckets import BucketRow, Party, buckets_result
 from s3.wire import Call, Reply, xml_reply
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from objects import tagging
+from objects.services import tagging
 from objects.store import Store
-from s3.bodies import read_document
-from s3.described import version_header
-from s3.existing import existing
+from s3.handlers.described import version_header
+from s3.handlers.existing import existing
+from s3.request.bodies import read_document
+from s3.request.subject import bucket_of, key_of
 from s3.shapes.tagging import parse_object_tags, tagging_result
-from s3.subject import bucket_of, key_of
 from s3.wire import Call, Reply, xml_reply
 
 

@@ -6,9 +6,9 @@ Promise: a list that cannot be kept as one of the canned names is refused, never
 from dataclasses import dataclass
 
 from core.errors import InvalidArgument, MalformedACLError, MalformedXML, OperationNotImplemented
-from s3 import xml
+from s3.shapes import xml
 from s3.shapes.buckets import Party
-from s3.xml import Node, element
+from s3.shapes.xml import Node, element
 
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 AUTHENTICATED_USERS = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"

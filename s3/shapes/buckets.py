@@ -10,9 +10,9 @@ from core.errors import (
     MalformedXML,
     OperationNotImplemented,
 )
-from s3 import xml
+from s3.shapes import xml
 from s3.shapes.tagging import bucket_tags
-from s3.xml import element, timestamp
+from s3.shapes.xml import element, timestamp
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

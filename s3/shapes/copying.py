@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from datetime import datetime
 
-from s3 import xml
+from s3.shapes import xml
 from s3.shapes.multipart import checksum_elements
-from s3.xml import element, timestamp
+from s3.shapes.xml import element, timestamp
 
 
 def copy_object_result(

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
 from core.errors import MalformedXML
-from s3 import xml
-from s3.xml import Node, element
+from s3.shapes import xml
+from s3.shapes.xml import Node, element
 
 MAX_ENTRIES = 1000
 # What any size has at most, and what the database still takes for a number.

@@ -7,10 +7,10 @@ whole way from the database to the wire.
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from s3 import xml
+from s3.shapes import xml
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
-from s3.xml import element, stamp
+from s3.shapes.xml import element, stamp
 
 # key, last modified (`2026-01-31 12:00:00`, perhaps with a fraction, in UTC), ETag, size, storage
 # class, checksum ({"algorithm", "type", "value"})

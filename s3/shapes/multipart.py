@@ -4,12 +4,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.checksums import ALGORITHMS
 from core.errors import InvalidArgument, MalformedXML
-from s3 import xml
+from core.hashing.checksums import ALGORITHMS
+from s3.shapes import xml
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
-from s3.xml import Node, element, timestamp
+from s3.shapes.xml import Node, element, timestamp
 
 MAX_PARTS = 10_000
 CHECKSUM_ELEMENTS = {algorithm: f"Checksum{algorithm}" for algorithm in ALGORITHMS}

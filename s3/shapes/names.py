@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from urllib.parse import quote
 
 from core.errors import InvalidArgument, InvalidRequest
-from s3.xml import can_hold, escape
+from s3.shapes.xml import can_hold, escape
 
 _PLAIN = re.compile(r"[A-Za-z0-9_.~/-]*")
 

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from urllib.parse import unquote_to_bytes
 
 from core.errors import BadRequest, InvalidTag, MalformedXML
-from s3 import xml
-from s3.xml import element
+from s3.shapes import xml
+from s3.shapes.xml import element
 
 OBJECT_TAGS = 10
 BUCKET_TAGS = 50

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import uvloop
 
-from core import descriptors, logs
 from core.config import Config, config
 from core.errors import ConfigurationError
+from core.io import descriptors
+from core.observability import logs
 from storage_nodes.node.daemon import NodeOptions, run
 
 

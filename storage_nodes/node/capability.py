@@ -7,7 +7,7 @@ import hmac
 from hashlib import sha256
 
 from core.errors import CapabilityRefused
-from storage_nodes.shard_name import FileName
+from storage_nodes.formats.shard_name import FileName
 
 LIFETIME_S = 60
 # Clocks of hosts differ a little; more than this is an operator's problem, and refused.

@@ -15,9 +15,9 @@ import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
-from storage_nodes.shard_name import FileName
 from storage_nodes.stores.base import Purpose
 
 FOLDER = "tmp"

@@ -26,6 +26,7 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
+from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import listing
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
 from storage_nodes.node.drafts import Drafts, OpenFile
@@ -34,7 +35,6 @@ from storage_nodes.node.folders import Folders
 from storage_nodes.node.identity import Identity
 from storage_nodes.node.page import GONE, Page
 from storage_nodes.node.trash import Trash
-from storage_nodes.shard_name import FileName, JournalName, ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 
 _IfTaken: TypeAlias = Literal["refuse", "keep", "replace"]

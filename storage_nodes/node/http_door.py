@@ -23,13 +23,13 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
+from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node import capability
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey
 from storage_nodes.node.slot import Slot, Slots
-from storage_nodes.shard_name import FileName, ShardName, parse_name
 from storage_nodes.stores.base import as_purpose
 
 log = logging.getLogger(__name__)

@@ -10,7 +10,7 @@ from pathlib import Path
 from uuid import UUID, uuid4
 
 from core.errors import ConfigurationError
-from core.files import create_durably
+from core.io.files import create_durably
 
 
 @dataclass(frozen=True, kw_only=True)

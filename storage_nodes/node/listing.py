@@ -3,8 +3,8 @@
 import os
 from collections.abc import Iterator
 
+from storage_nodes.formats.shard_name import JOURNAL, SHARDS, JournalName, ShardName
 from storage_nodes.node.disk import Disk, OwnedFd
-from storage_nodes.shard_name import JOURNAL, SHARDS, JournalName, ShardName
 
 
 def shard_names(disk: Disk, root: OwnedFd, after: ShardName | None, limit: int) -> list[ShardName]:

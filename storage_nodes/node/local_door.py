@@ -25,12 +25,12 @@ from core.errors import (
     OperationNotImplemented,
     StoreError,
 )
+from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node import capability, packets
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.keyfile import NodeKey
 from storage_nodes.node.slot import Slots
-from storage_nodes.shard_name import FileName, ShardName, parse_name
 from storage_nodes.stores.base import as_purpose
 
 log = logging.getLogger(__name__)

@@ -11,9 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from core import clock, failpoints
+from storage_nodes.formats.shard_name import FileName, parse_name
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
-from storage_nodes.shard_name import FileName, parse_name
 
 FOLDER = "trash"
 _ENTRY = re.compile(r"([0-9]{1,16})-(.+)", re.ASCII)

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, Protocol, TypeAlias
 from uuid import UUID
 
-from storage_nodes.shard_name import FileName, JournalName, ShardName
+from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 
 Buffer: TypeAlias = bytes | bytearray | memoryview
 Purpose: TypeAlias = Literal["pack", "shard", "moved"]

@@ -15,8 +15,8 @@ import orjson
 
 from core import clock
 from core.errors import DriveGone, NodeUnreachable, ShardMissing
+from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability
-from storage_nodes.shard_name import FileName, JournalName, ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 from storage_nodes.stores.link import error_of
 

@@ -18,9 +18,9 @@ from typing import Any
 from uuid import UUID
 
 from core.errors import BadFormat, CapabilityRefused, NodeUnreachable, StoreError
+from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node import capability, packets
 from storage_nodes.node.page import PageView
-from storage_nodes.shard_name import FileName
 
 log = logging.getLogger(__name__)
 

@@ -17,9 +17,9 @@ from pathlib import Path
 from uuid import UUID
 
 from core.errors import NodeUnreachable
-from core.hands import Hands, Patience
+from core.io.threads import Hands, Patience
+from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node.disk import Disk, OwnedFd
-from storage_nodes.shard_name import FileName, JournalName, ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 from storage_nodes.stores.link import Answer
 from storage_nodes.stores.links import Links

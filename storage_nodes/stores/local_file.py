@@ -21,7 +21,8 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
-from core.hands import Hands
+from core.io.threads import Hands
+from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node.disk import (
     OUT_OF_SPACE,
     SHORT_OF_SOMETHING,
@@ -29,7 +30,6 @@ from storage_nodes.node.disk import (
     OwnedFd,
     SyncFailed,
 )
-from storage_nodes.shard_name import FileName
 from storage_nodes.stores.base import Buffer
 from storage_nodes.stores.link import Link
 

@@ -6,13 +6,13 @@ Here: reading. Not here: receiving the descriptor (`local`), verifying what was 
 import os
 from uuid import UUID
 
-from core import linux
 from core.errors import DriveGone, NodeUnreachable, ShardCorrupt, ShardMissing
-from core.hands import Hands
-from core.malloc import unfilled
+from core.io import linux
+from core.io.malloc import unfilled
+from core.io.threads import Hands
+from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.page import PageView
-from storage_nodes.shard_name import FileName
 
 # Copying more than this out of the page cache is worth a thread.
 _INLINE_BYTES = 256 << 10

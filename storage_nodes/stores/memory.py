@@ -9,7 +9,7 @@ from uuid import UUID, uuid4
 
 from core import clock
 from core.errors import DriveFenced, DriveFull, DriveGone, ShardExists, ShardMissing
-from storage_nodes.shard_name import FileName, JournalName, ShardName
+from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 
 

@@ -12,18 +12,20 @@ from tests.support.repository import PACKAGES, REPOSITORY, modules
 # Bottom to top, with the doors that are to come.
 FLOORS = [
     ["core"],
+    ["django_common"],
     ["jobs"],
     ["tenants"],
     ["storage_nodes"],
     ["buckets"],
     ["objects"],
+    ["journal"],
     ["s3", "rest", "dashboard", "workers"],
     ["objstore_site"],
 ]
 FLOOR = {package: number for number, floor in enumerate(FLOORS) for package in floor}
 FRAMEWORKS = {"django", "celery", "rest_framework"}
 FRAMEWORKLESS = ("core/", "storage_nodes/node/", "storage_nodes/policy.py")
-FRAMEWORKLESS += ("storage_nodes/coding.py", "storage_nodes/placement.py")
+FRAMEWORKLESS += ("storage_nodes/erasure/coding.py", "storage_nodes/cluster/placement.py")
 # Where each banned name is at home.
 HOMES = {
     "os.environ": {"core/config.py"},

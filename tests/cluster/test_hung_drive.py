@@ -19,11 +19,11 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from core import bridge
 from core import config as configuration
-from jobs import statements
-from storage_nodes import journal_files
-from storage_nodes.shard_name import ShardName
+from core.io import bridge
+from django_common import statements
+from journal import files as journal_files
+from storage_nodes.formats.shard_name import ShardName
 from tests.support import power
 from tests.support.journals import begin, change, copy_changes
 from tests.support.nodes import RunningNode, make_known, opened

@@ -21,17 +21,17 @@ import pytest
 
 from benchmarks.client import Signer, once
 from core.config import Config
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.errors import DriveGone
-from storage_nodes import rebuild
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.inventory import Inventory
+from storage_nodes.cluster.inventory import Inventory
+from storage_nodes.cluster.placement import Candidate
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
-from storage_nodes.placement import Candidate
+from storage_nodes.maintenance import rebuild
 from storage_nodes.policy import policy
 from storage_nodes.segment_rows import Whereabouts
 from storage_nodes.segments import Segments
-from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from tests.support.local_store import SMALL, LocalStore, running_store, wait_for
 

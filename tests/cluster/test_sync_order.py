@@ -22,9 +22,9 @@ import psycopg
 import pytest
 
 from benchmarks.client import Signer, once
-from storage_nodes.pack_format import record_length
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.pack_format import record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.local_store import SMALL, LocalStore, running_store
 from tests.support.repository import REPOSITORY
 

@@ -15,11 +15,11 @@ import pytest
 
 from core.config import config
 from core.errors import NotEnoughShards
-from storage_nodes.coding import IsalCoder, PyeclibCoder, coder
+from storage_nodes.erasure.coding import IsalCoder, PyeclibCoder, coder
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
 from storage_nodes.policy import OFFERED, StoragePolicy, policy
 from storage_nodes.segments import Segments
-from storage_nodes.shard_name import ShardName
 from tests.support.segments import MemoryFleet, MemoryRows, located
 
 CODED = [name for name in OFFERED if policy(name).layout == "coded"]

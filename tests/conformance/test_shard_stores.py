@@ -9,7 +9,7 @@ from uuid import uuid4
 import pytest
 
 from core.errors import DriveFenced, ShardExists, ShardMissing
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import Purpose, ShardStore
 from tests.support.nodes import eventually
 from tests.support.shard_stores import BLOCK, content, publish

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from storage_nodes.shard_name import FileName, ShardName
+from storage_nodes.formats.shard_name import FileName, ShardName
 from storage_nodes.stores.base import ShardStore
 from tests.support.shard_stores import BLOCK, content, publish
 

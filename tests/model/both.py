@@ -15,7 +15,7 @@ from urllib.parse import quote
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine
 
-from core.checksums import digest, encode
+from core.hashing.checksums import digest, encode
 from tests.model.client import Client
 from tests.model.reference import PART_MIN, Bucket, Refused, Upload, Version, md5
 from tests.s3.raw import Answer

@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 from botocore.exceptions import ClientError
 
-from core.sigv4_client import Signer
+from core.signing.sigv4_client import Signer
 
 ANSWER_WITHIN_S = 180.0
 

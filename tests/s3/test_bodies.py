@@ -10,8 +10,8 @@ import zlib
 import pytest
 from botocore.client import BaseClient
 
-from core import sigv4
-from core.checksums import ALGORITHMS, digest, encode
+from core.hashing.checksums import ALGORITHMS, digest, encode
+from core.signing import sigv4
 from tests.s3.raw import ANSWER_WITHIN_S, Answer, Raw
 from tests.support.framing import frames
 

@@ -6,7 +6,7 @@ import hashlib
 import pytest
 from botocore import httpchecksum
 
-from core import checksums
+from core.hashing import checksums
 from tests.s3.refusals import refused
 
 REFERENCE = {

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from core import sigv4
-from core.sigv4_client import Signer
+from core.signing import sigv4
+from core.signing.sigv4_client import Signer
 from tests.s3.accounts import Account
 from tests.s3.desync_corpus import Framing, corpus
 from tests.support.local_store import LocalStore, wait_for

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from core.names import random_hex
-from core.sigv4_client import Signer
+from core.signing.sigv4_client import Signer
 from tests.support.house import House, Target
 
 TAGS = {"x-amz-tagging": "a=b"}

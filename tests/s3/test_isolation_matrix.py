@@ -16,7 +16,8 @@ import pytest
 
 from core import clock
 from core.names import random_hex
-from s3.operations import TABLE, Operation
+from s3.operations import TABLE, is_implemented
+from s3.wire import Operation
 from tests.support.asgi import Response
 from tests.support.attempts import FORMS, PUBLIC, RIGHTS, Attempt, right_to
 from tests.support.house import House, Target
@@ -120,7 +121,7 @@ def test_the_owner_is_not_refused_the_same_requests(
 
     answers = house.send_all([attempt.signed(form, house.owner) for form in FORMS])
 
-    if not row.implemented:
+    if not is_implemented(row):
         assert [told(answer) for answer in answers if answer.status == 403] == []
     elif row.name != "AbortMultipartUpload":  # there is nothing to abort a second time
         allowed = OWNER_IS_TOLD.get(row.name, {200, 204, 206})

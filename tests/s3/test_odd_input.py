@@ -8,7 +8,7 @@ from urllib.parse import quote
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from core.checksums import HEADERS as CHECKSUMS
+from core.hashing.checksums import HEADERS as CHECKSUMS
 
 if TYPE_CHECKING:
     from tests.support.house import House

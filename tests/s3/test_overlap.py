@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from core import sigv4
+from core.signing import sigv4
 from tests.s3.objects import body_of
 from tests.s3.raw import ANSWER_WITHIN_S, Raw
 

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from core import metrics
 from core.names import random_hex
-from core.sigv4_client import Signer
+from core.observability import metrics
+from core.signing.sigv4_client import Signer
 from tenants import credentials
 
 if TYPE_CHECKING:

@@ -16,13 +16,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from core import sigv4
 from core.config import Config
-from core.sigv4_client import Signer
+from core.signing import sigv4
+from core.signing.sigv4_client import Signer
 from s3.gateway import Gateway
 from s3.matching import match
-from s3.operations import Operation
-from s3.wire import Call, Reply
+from s3.wire import Call, Operation, Reply
 from tests.support import raw_asgi
 from tests.support.asgi import ACCESS_KEY, SECRET, FakeStore
 from tests.support.house import House

@@ -10,16 +10,15 @@ from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
-from buckets.views import BucketView
-from core.checksums import EMPTY_SHA256
+from buckets.values import BucketView
 from core.config import Config
-from core.sigv4_client import Signer
-from objects.found import Found, Question
-from s3.access_log import AccessLog
+from core.hashing.checksums import EMPTY_SHA256
+from core.signing.sigv4_client import Signer
+from objects.metadata.found import Found, Question
 from s3.gateway import Gateway
 from s3.matching import match
-from s3.operations import Operation
-from s3.wire import Call, Reply
+from s3.wire import Call, Operation, Reply
+from s3.worker.access_log import AccessLog
 from tenants.access import ALLOW_ALL, compile_policy
 from tenants.principal import Caller
 

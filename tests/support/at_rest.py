@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
 
-from storage_nodes.pack_format import RECORD_HEADER, record_length
+from storage_nodes.erasure.striping import Striping
+from storage_nodes.formats.pack_format import RECORD_HEADER, record_length
 from storage_nodes.policy import policy
-from storage_nodes.striping import Striping
 
 Range = tuple[int, int]
 

@@ -13,8 +13,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import quote
 
-from core.checksums import digest, encode
-from s3.operations import Operation
+from core.hashing.checksums import digest, encode
+from s3.wire import Operation
 from tests.support import raw_asgi
 from tests.support.house import House, Target
 from tests.support.raw_asgi import Request

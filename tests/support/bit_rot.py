@@ -12,9 +12,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
-from storage_nodes.pack_format import RECORD_HEADER
-from storage_nodes.shard_file import HEADER_SIZE, BlockSums, ShardHeader, parse_header
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.pack_format import RECORD_HEADER
+from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums, ShardHeader, parse_header
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.at_rest import Range, Segment
 from tests.support.local_store import LocalStore
 from tests.support.resting import Resting

@@ -20,7 +20,7 @@ import psycopg
 import redis
 
 from benchmarks.home import redis_url
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_name import ShardName
 from tests.support import faults, ledger
 from tests.support.final_reads import list_keys, read_all, read_versions
 from tests.support.judgement import Judgement, judge

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 from hypothesis import strategies as st
 
-from core import checksums, sigv4
 from core.errors import StoreError
-from s3.chunked import Decoder
+from core.hashing import checksums
+from core.signing import sigv4
+from s3.request.chunked import Decoder
 from tests.support.framing import frames
 
 NAME = "x-amz-checksum-crc32"

@@ -3,8 +3,8 @@
 from pathlib import Path
 from uuid import UUID
 
+from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive
-from storage_nodes.registration import register_node
 from storage_nodes.segment_models import Segment
 
 

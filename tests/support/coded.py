@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from core import bridge
-from storage_nodes import layouts, rebuild
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.pack_format import parse_record, record_length
+from core.io import bridge
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.erasure.striping import Striping
+from storage_nodes.formats.pack_format import parse_record, record_length
+from storage_nodes.maintenance import layouts, rebuild
+from storage_nodes.maintenance.rebuild import Sources
 from storage_nodes.policy import policy
-from storage_nodes.rebuild import Sources
-from storage_nodes.striping import Striping
 from tests.support.drives import CLUSTER, MemoryStorage, located
 
 

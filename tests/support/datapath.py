@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 
 from core.config import override
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.names import new_id
 from objects.store import Store
 from storage_nodes.segment_rows import SegmentRows

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from pathlib import Path
 from uuid import UUID
 
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.disk import Buffers, Disk, SyncFailed
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.identity import format_drive
 from storage_nodes.node.slot import Slot, Slots
-from storage_nodes.shard_name import ShardName
 
 NO_LIMITS = DriveLimits(reserve_fraction=0, reserve_bytes=0, trash_s=1e9, trash_fraction=1)
 

@@ -15,10 +15,10 @@ from uuid import UUID
 from django.db import connection
 
 from core import failpoints
-from storage_nodes.fleet import Avoided
-from storage_nodes.pack_format import aligned
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.cluster.fleet import Avoided
+from storage_nodes.formats.pack_format import aligned
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.packed import packed, random_payloads

@@ -14,9 +14,9 @@ from typing import Any, TypeVar
 
 from buckets import control
 from core.config import config
-from core.database import MISC
+from core.db.pools import MISC
 from core.names import random_hex
-from core.sigv4_client import Signer
+from core.signing.sigv4_client import Signer
 from s3.gateway import Gateway
 from tenants import accounts, credentials
 from tenants.models import AccountUser

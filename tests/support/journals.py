@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import orjson
 
-from jobs import statements
-from storage_nodes.journal_format import Decoder, Entry, JournalFooter, JournalHeader, Place
-from storage_nodes.shard_name import JournalName
+from django_common import statements
+from journal.format import Decoder, Entry, JournalFooter, JournalHeader, Place
+from storage_nodes.formats.shard_name import JournalName
 from tests.support.drives import MemoryStorage
 from tests.support.local_store import wait_for
 from tests.support.work import perform

@@ -9,11 +9,9 @@ from random import Random
 
 from core.config import Coding, config
 from core.errors import DriveFenced
-from storage_nodes.fleet import Avoided
-from storage_nodes.located import Stored
-from storage_nodes.own_segments import OwnSegments
-from storage_nodes.segment_writer import SegmentWriter
-from storage_nodes.shard_file import (
+from storage_nodes.cluster.fleet import Avoided
+from storage_nodes.erasure.striping import Striping
+from storage_nodes.formats.shard_file import (
     HEADER_SIZE,
     footer_size,
     parse_footer,
@@ -21,8 +19,10 @@ from storage_nodes.shard_file import (
     salt,
     verify_blocks,
 )
-from storage_nodes.shard_name import ShardName
-from storage_nodes.striping import Striping
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.located import Stored
+from storage_nodes.write.own_segments import OwnSegments
+from storage_nodes.write.segment_writer import SegmentWriter
 from tests.support.segments import MemoryBench
 
 CELL = 8192

@@ -15,16 +15,16 @@ from uuid import UUID
 
 from buckets import control
 from core.config import override
-from core.database import MISC, Lanes
+from core.db.pools import MISC, Lanes
 from core.errors import NotEnoughShards, SegmentClosed
+from core.io.streams import Whole
 from core.names import new_id, random_hex
 from core.ranges import ByteRange
-from core.streams import Whole
-from objects import delete, read, write
-from objects.delete import Deleted
-from objects.draft import UNCONDITIONAL, Conditions, Draft, Written
-from objects.found import Found, Question
+from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft, Written
+from objects.metadata.found import Found, Question
 from objects.segments import Located, Payload, Refresh, Stored
+from objects.services import delete, read, write
+from objects.services.delete import Deleted
 from objects.store import Store
 from tenants import accounts
 

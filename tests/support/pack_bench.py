@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from uuid import UUID
 
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Stored
-from storage_nodes.pack import Pack
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.write.pack import Pack
 from tests.support.segments import HandTimer, MemoryFleet
 
 LAG_S = 1.0

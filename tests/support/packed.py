@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from core.names import new_id
-from storage_nodes.copies import Copies, end_of
-from storage_nodes.pack_format import SegmentRecords, aligned
-from storage_nodes.shard_file import ShardHeader
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.pack_format import SegmentRecords, aligned
+from storage_nodes.formats.shard_file import ShardHeader
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance.copies import Copies, end_of
 
 COPIES = 3
 

@@ -10,9 +10,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from s3.connection import Connection
-from s3.connections import Connections
-from s3.exchange import Application, Message, bare_refusal
+from s3.http.connection import Connection
+from s3.http.connections import Connections
+from s3.http.exchange import Application, Message, bare_refusal
 
 # Heads of requests; a PUT's wants the length of its body.
 GET = b"GET /key?versions HTTP/1.1\r\nHost: store\r\n\r\n"

@@ -13,8 +13,9 @@ from functools import partial
 from hashlib import sha256
 from urllib.parse import urlsplit
 
-from core import checksums, sigv4
-from core.sigv4_client import Signer
+from core.hashing import checksums
+from core.signing import sigv4
+from core.signing.sigv4_client import Signer
 from tests.support.asgi import ENDPOINT, Client, Response
 from tests.support.framing import frames
 

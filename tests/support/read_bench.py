@@ -7,9 +7,9 @@ from contextlib import asynccontextmanager
 from random import Random
 from uuid import UUID
 
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located, Stored
-from storage_nodes.shard_name import ShardName
-from storage_nodes.stream import WINDOW
+from storage_nodes.read.stream import WINDOW
 from tests.support.segments import GatedStore, SegmentsBench, located
 
 VERSION = UUID(int=9)

@@ -12,11 +12,11 @@ from uuid import UUID
 from django.db import connection
 
 from buckets import control
+from core.io.streams import Whole
 from core.names import new_id
-from core.streams import Whole
-from jobs import statements
-from objects import copy, multipart, tagging
-from objects.draft import UNCONDITIONAL, Draft
+from django_common import statements
+from objects.ingest.draft import UNCONDITIONAL, Draft
+from objects.services import copy, multipart, tagging
 from storage_nodes.node.identity import FORMAT, IDENTITY
 from tenants import accounts, credentials
 from tests.support.drives import CLUSTER, MemoryStorage

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from core import config as configuration
-from objstore_site.rebuild.rebuilding import rebuild
-from objstore_site.rebuild.report import Report
-from storage_nodes.shard_name import JournalName
+from journal.rebuild.rebuilding import rebuild
+from journal.rebuild.report import Report
+from storage_nodes.formats.shard_name import JournalName
 from tests.support import session
 from tests.support.drives import MemoryStorage, installed
 from tests.support.journals import begin, copy_changes

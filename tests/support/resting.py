@@ -18,8 +18,8 @@ from uuid import UUID
 import psycopg
 
 from benchmarks.client import Signer, once
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.at_rest import EXTENTS, Segment, segments_of
 from tests.support.local_store import LocalStore, wait_for
 

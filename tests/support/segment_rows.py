@@ -3,7 +3,7 @@
 from uuid import UUID
 
 from core.config import Config
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.names import new_id
 from storage_nodes.segment_rows import SegmentRows
 

@@ -12,13 +12,13 @@ from uuid import UUID
 
 from core.config import config
 from core.errors import DriveGone
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located, Stored
-from storage_nodes.pack import Later
 from storage_nodes.segment_rows import Whereabouts
 from storage_nodes.segments import Segments
-from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardReader
 from storage_nodes.stores.memory import MemoryShardFile, MemoryShardStore
+from storage_nodes.write.pack import Later
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from storage_nodes import layouts
+from storage_nodes.maintenance import layouts
 from tests.support.drives import MemoryStorage, SealedPack, big, forget
 from tests.support.work import perform, rounds_of
 from workers import collect, encode

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from core.streams import Whole
-from objects import multipart
-from objects.draft import UNCONDITIONAL, Conditions, Draft, Written
+from core.io.streams import Whole
+from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft, Written
+from objects.services import multipart
 from tests.support.namespace import Namespace
 
 

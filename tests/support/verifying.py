@@ -13,8 +13,8 @@ from typing import Any
 from uuid import UUID
 
 from core import config as configuration
-from storage_nodes import layouts
-from storage_nodes.verify import walk
+from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance.verify import walk
 from tests.support.drives import CLUSTER, MemoryStorage, ask, installed
 from tests.support.work import perform
 from workers import encode, repair

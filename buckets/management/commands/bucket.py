@@ -8,7 +8,7 @@ from django.core.management.base import CommandError
 
 from buckets import control
 from buckets.models import FAST, STRICT, Bucket
-from jobs.command_output import ACTOR, Answer, NounCommand, Options
+from django_common.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts
 
 

@@ -9,9 +9,9 @@ from uuid import UUID
 
 from django.core.management.base import CommandError
 
+from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from jobs import control, queries
 from jobs.catalogue import FAMILIES
-from jobs.command_output import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from jobs.models import STATES, Job, JobDone, JobFamily
 
 BY_ID: dict[str, tuple[Callable[[Collection[UUID]], int], str, tuple[str, ...]]] = {

@@ -11,10 +11,10 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from core import logs
 from core.config import config
+from core.observability import logs
 from objstore_site.celery import app
-from storage_nodes import health
+from storage_nodes.cluster import health
 from workers import dispatcher
 
 

@@ -25,7 +25,7 @@ from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
-from storage_nodes import default_policy
+from storage_nodes.cluster import default_policy
 from storage_nodes.policy import policy
 from tenants import accounts
 from tenants import credentials as keys

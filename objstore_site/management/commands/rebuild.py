@@ -20,13 +20,13 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from core.config import config, environment
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
+from journal.rebuild.rebuilding import rebuild
+from journal.rebuild.report import Report
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
-from objstore_site.rebuild.rebuilding import rebuild
-from objstore_site.rebuild.report import Report
-from storage_nodes import default_policy
+from storage_nodes.cluster import default_policy
 from storage_nodes.node.identity import IDENTITY
 
 

@@ -8,10 +8,12 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from core.config import config
-from jobs.command_output import Answer, NounCommand, Options
-from storage_nodes import cluster, cluster_text, registration
-from storage_nodes.verify import command as verify_command
-from storage_nodes.verify import text as verify_text
+from django_common.commands import Answer, NounCommand, Options
+from storage_nodes.cluster import registration
+from storage_nodes.cluster import status as cluster
+from storage_nodes.cluster import status_text as cluster_text
+from storage_nodes.maintenance.verify import command as verify_command
+from storage_nodes.maintenance.verify import text as verify_text
 
 
 class Command(NounCommand):

@@ -7,9 +7,10 @@ from django.db import transaction
 
 from core.config import config
 from core.wording import counted
-from jobs.command_output import ACTOR, Answer, NounCommand, Options, number
-from storage_nodes import cluster, redundancy
-from storage_nodes.cluster_text import drive_row
+from django_common.commands import ACTOR, Answer, NounCommand, Options, number
+from storage_nodes.cluster import redundancy
+from storage_nodes.cluster import status as cluster
+from storage_nodes.cluster.status_text import drive_row
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node.keyfile import load
 from storage_nodes.stores.http import HttpNode, HttpShardStore

@@ -7,9 +7,9 @@ from datetime import timedelta
 from django.core.management.base import CommandError
 
 from core import clock
-from jobs.command_output import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
+from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from tenants import accounts, credentials
-from tenants.views import Issued, KeyView
+from tenants.values import Issued, KeyView
 
 
 class Command(NounCommand):

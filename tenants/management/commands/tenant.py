@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from jobs.command_output import ACTOR, Answer, NounCommand, Options
+from django_common.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts
 
 

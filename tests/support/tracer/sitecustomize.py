@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from core import linux
+from core.io import linux
 
 _folder = os.environ.get("SYNC_TRACE")
 _fds: dict[int, int] = {}

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from core import bridge
 from core.errors import DeadlineExceeded, NoSuchKey
+from core.io import bridge
 
 
 async def _answer() -> int:

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core import checksums
 from core.errors import InvalidRequest
+from core.hashing import checksums
 
 CHECK = b"123456789"
 

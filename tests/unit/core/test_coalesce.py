@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from core.coalesce import Coalescer
+from core.db.coalesce import Coalescer
 from core.errors import NoSuchKey, SlowDown
 
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from core.config import Config, config, environment, override, settings
-from core.config_flags import consume_flags
-from core.config_sources import EMPTY_IS_A_VALUE
 from core.errors import ConfigurationError
+from core.settings.flags import consume_flags
+from core.settings.sources import EMPTY_IS_A_VALUE
 
 DEFAULTS = Config.from_env({})
 

@@ -10,7 +10,7 @@ import weakref
 import pytest
 
 from core.errors import NodeUnreachable
-from core.hands import Hands, Patience
+from core.io.threads import Hands, Patience
 from tests.support.nodes import eventually
 
 SOON_S = 0.05

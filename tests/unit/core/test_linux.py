@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from core import linux
+from core.io import linux
 
 
 @pytest.fixture

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import orjson
 import pytest
 
-from core import clock, logs
+from core import clock
+from core.observability import logs
 from tests.support.clock import FakeClock
 
 

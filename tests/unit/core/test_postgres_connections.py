@@ -12,14 +12,14 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from core import conninfo
 from core.config import config
-from core.database import COMMIT, MISC, Lanes
+from core.db import conninfo
+from core.db.pools import COMMIT, MISC, Lanes
+from core.db.standbys import STANDBYS, Standbys, StandbyWaits
 from core.errors import ConfigurationError, UnknownOutcome
-from core.standbys import STANDBYS, Standbys, StandbyWaits
 from objstore_site.addresses import django_database
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
-from objstore_site.safety import refuse_unsafe_database
+from objstore_site.processes.safety import refuse_unsafe_database
 from tests.support.local_store import wait_for
 from tests.support.nodes import eventually
 

@@ -9,7 +9,7 @@ import psycopg
 import pytest
 
 from core.config import Config, Database
-from core.database import COMMIT, LOOKUP, MISC, Lanes
+from core.db.pools import COMMIT, LOOKUP, MISC, Lanes
 from core.errors import DatabaseUnavailable, UnknownOutcome
 
 DIE = b"select pg_terminate_backend(pg_backend_pid())"

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from core import progress
 from core.errors import RequestStalled
+from core.io import progress
 
 
 async def test_a_stalled_block_fails_even_if_its_clean_up_hangs_too():

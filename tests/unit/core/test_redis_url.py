@@ -19,7 +19,7 @@ from kombu.exceptions import OperationalError
 
 from core.config import override
 from core.errors import ConfigurationError
-from core.redis_url import RedisAddress
+from core.settings.redis_url import RedisAddress
 from objstore_site import settings
 from objstore_site.local import programs
 from objstore_site.local.waiting import wait_until

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core import sigv4_claim
 from core.errors import AuthorizationHeaderMalformed, AuthorizationQueryParametersError
-from s3.target import parse_query
+from core.signing import sigv4_claim
+from s3.request.target import parse_query
 from tests.support.signatures import NOW, SIGNER
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from core.errors import EntityTooLarge
-from core.streams import PIECE, Whole, pieces, read_all
+from core.io.streams import PIECE, Whole, pieces, read_all
 
 
 class Unannounced:

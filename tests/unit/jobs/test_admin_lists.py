@@ -13,9 +13,9 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from core.names import new_id
+from django_common.admin_lists import LongList
 from jobs.admin import KINDS
-from jobs.admin_lists import LongList
-from objstore_site.rebuild import tables
+from journal.rebuild import tables
 from storage_nodes.models import Segment
 
 pytestmark = pytest.mark.django_db

@@ -10,7 +10,7 @@ from django.test import RequestFactory
 from buckets.models import Bucket
 from core.clock import now
 from core.names import new_id
-from jobs.admin_lists import EstimatingPaginator
+from django_common.admin_lists import EstimatingPaginator
 from objects.admin import VersionAdmin
 from objects.models import Version
 from tenants.models import Tenant

@@ -8,8 +8,8 @@ import pytest
 
 from core import clock
 from core.errors import EntityTooLarge
-from objects.assembly import MAX_OBJECT_BYTES, assemble
-from objects.queries import Part, Upload
+from objects.metadata.queries import Part, Upload
+from objects.services.assembly import MAX_OBJECT_BYTES, assemble
 from tests.support.uploads import Listed
 
 PART = 5 << 30

@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
-from core.database import COMMIT, WAITING
+from core.db.pools import COMMIT, WAITING
 from core.errors import InternalError
 from core.names import new_id
-from objects.commits import Row
-from objects.found import Found
+from objects.metadata.commits import Row
+from objects.metadata.found import Found
 from tests.support.commits import IF_ABSENT, counted, row
 from tests.support.namespace import Namespace
 

@@ -7,7 +7,7 @@ import pytest
 
 from core.errors import AccessDenied, NoSuchBucket, PreconditionFailed, StaleRevision, StoreError
 from core.names import new_id
-from objects.found import Found
+from objects.metadata.found import Found
 from tests.support.commits import IF_ABSENT, row
 from tests.support.namespace import Namespace
 

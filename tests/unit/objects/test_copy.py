@@ -8,13 +8,13 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from core import checksums
 from core.errors import InvalidRequest, NoSuchKey, NoSuchVersion, SlowDown
+from core.hashing import checksums
 from core.names import new_id
 from core.ranges import ByteRange
-from objects import copy, multipart, tagging
-from objects.draft import UNCONDITIONAL, Draft, Written
-from objects.extents import ExtentRow, cut
+from objects.ingest.draft import UNCONDITIONAL, Draft, Written
+from objects.metadata.extents import ExtentRow, cut
+from objects.services import copy, multipart, tagging
 from tests.support.namespace import Namespace
 from tests.support.uploads import Listed, begin
 

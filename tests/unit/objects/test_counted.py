@@ -6,13 +6,14 @@ import asyncio
 
 import pytest
 
-from core import failpoints, metrics
+from core import failpoints
 from core.names import new_id
-from objects.commits import Row
-from objects.draft import Draft
-from objects.found import Found
-from objects.identities import Remembered
-from objects.write import described
+from core.observability import metrics
+from objects.ingest.draft import Draft
+from objects.metadata.commits import Row
+from objects.metadata.found import Found
+from objects.metadata.identities import Remembered
+from objects.services.write import described
 from tests.support.namespace import Namespace
 
 

@@ -9,10 +9,10 @@ import random
 import pytest
 
 from core.errors import StoreError
+from core.io.streams import Whole
 from core.ranges import ByteRange
-from core.streams import Whole
-from objects import copy, durability, multipart, write
-from objects.draft import UNCONDITIONAL, Draft
+from objects.ingest.draft import UNCONDITIONAL, Draft
+from objects.services import copy, durability, multipart, write
 from tests.support.datapath import DataPath, datapath
 from tests.support.segments import until
 from tests.support.uploads import Listed

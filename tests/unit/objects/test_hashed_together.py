@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from core import metrics
 from core.errors import BadDigest
-from core.md5 import Unusable
-from objects.digests import Hashing
-from objects.draft import Draft
-from objects.hashed_together import Together
+from core.hashing.md5 import Unusable
+from core.observability import metrics
+from objects.ingest.digests import Hashing
+from objects.ingest.draft import Draft
+from objects.ingest.hashed_together import Together
 from tests.support.nodes import eventually
 
 LOAD = 1 << 20
@@ -179,7 +179,7 @@ async def test_without_a_kernel_every_body_is_hashed_by_itself(
         raise Unusable("memory may not be made executable")
 
     caplog.set_level("INFO")
-    monkeypatch.setattr("objects.hashed_together.kernel", none)
+    monkeypatch.setattr("objects.ingest.hashed_together.kernel", none)
     together = Together(threads)
     found = bodies(6)
 

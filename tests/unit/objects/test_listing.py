@@ -11,12 +11,12 @@ import pytest
 from hypothesis import assume, given, settings
 
 from core.config import config
-from core.database import LISTING
+from core.db.pools import LISTING
 from core.errors import InvalidArgument
 from core.names import new_id
-from objects import listing
-from objects.found import BucketView
-from objects.listing import after_prefix, bounds
+from objects.metadata.found import BucketView
+from objects.services import listing
+from objects.services.listing import after_prefix, bounds
 from tests.support.namespace import Namespace, Stories
 
 # Few characters, so that prefixes and delimiters meet; the highest code points of each length.

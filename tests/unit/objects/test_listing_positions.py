@@ -1,7 +1,7 @@
 """Recorded positions of deleted versions: exact while they last, and replaced by the id's time."""
 
 from core.names import made_at, new_id
-from objects import listing, write
+from objects.services import listing, write
 
 
 async def versions_after(space, marker):

@@ -8,7 +8,8 @@ from uuid import UUID
 import pytest
 
 from core.ranges import ByteRange
-from objects import durability, long_lists
+from objects.metadata import long_lists
+from objects.services import durability
 from storage_nodes.located import Located
 from tests.support.namespace import Namespace
 

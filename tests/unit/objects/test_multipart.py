@@ -16,8 +16,8 @@ from core.errors import (
     PreconditionFailed,
 )
 from core.ranges import ByteRange
-from objects import uploads
-from objects.draft import Conditions
+from objects.ingest.draft import Conditions
+from objects.services import uploads
 from tests.support.namespace import Namespace, namespace
 from tests.support.uploads import Listed, Upload, begin, leftovers
 

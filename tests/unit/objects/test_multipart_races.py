@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.errors import NoSuchUpload
 from tests.support.namespace import Namespace
 from tests.support.uploads import Listed, begin, leftovers

@@ -9,9 +9,9 @@ import pytest
 from core.errors import NotEnoughShards
 from core.names import new_id
 from core.ranges import ByteRange
-from objects import durability, read
-from objects.found import Found
+from objects.metadata.found import Found
 from objects.segments import Located
+from objects.services import durability, read
 from tests.support.namespace import MiB, Namespace, drained
 
 

@@ -7,10 +7,10 @@ from uuid import UUID
 
 import pytest
 
-from core import metrics
+from core.io.streams import SMALL
 from core.names import new_id
+from core.observability import metrics
 from core.ranges import ByteRange
-from core.streams import SMALL
 from objects import recent
 from objects.recent import Recent
 from tests.support.namespace import Namespace

@@ -6,8 +6,8 @@ from uuid import UUID
 
 import pytest
 
-from jobs import statements
-from objects import rewrite
+from django_common import statements
+from objects.maintenance import rewrite
 
 CROWDED = UUID(int=1)
 SEGMENTS = 50

@@ -6,7 +6,8 @@ from uuid import UUID
 import pytest
 from psycopg.types.json import Json, Jsonb
 
-from objects import identities, queries
+from objects.metadata import identities, queries
+from storage_nodes import segment_rows
 from tests.support.large_bucket import connected
 
 ROWS = 8000
@@ -124,6 +125,9 @@ STATEMENTS = {
     "referable": ("SELECT segments_referable(%s)", [ONE, uid(2)]),
     "stored": ("SELECT segments_stored(%s)", [uid(4)]),
     "seal": ("SELECT segment_seal(%s, 1, 'o', 1, '{1,1,1}')", ONE),
+    "renew": (segment_rows._RENEW, 30, 1, None, ONE, "o"),
+    "finish": (segment_rows._FINISH, 1, [1, 2, 3], None, uid(4), "o"),
+    "abandon": (segment_rows._ABANDON, [uid(4)], "o"),
     "noticed": ("SELECT segment_noticed(%s, 1, 0, 'missing')", ONE),
     "bucket is empty": ("SELECT bucket_is_empty(%s)", uid(3)),
 }

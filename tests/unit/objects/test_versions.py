@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 
 from core.errors import NoSuchKey, PreconditionFailed, StoreError
-from objects import listing
-from objects.draft import Conditions
+from objects.ingest.draft import Conditions
+from objects.services import listing
 from tests.support.namespace import Namespace, Stories
 
 KEYS = ("a", "a/", "b")

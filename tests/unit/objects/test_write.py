@@ -6,7 +6,6 @@ import hashlib
 
 import pytest
 
-from core import checksums
 from core.config import override
 from core.errors import (
     BadDigest,
@@ -16,10 +15,11 @@ from core.errors import (
     SlowDown,
     XAmzContentSHA256Mismatch,
 )
-from core.streams import PIECE, Whole
-from objects import write
-from objects.draft import Draft
-from objects.intake import Budget
+from core.hashing import checksums
+from core.io.streams import PIECE, Whole
+from objects.ingest.draft import Draft
+from objects.ingest.intake import Budget
+from objects.services import write
 from tests.support.namespace import Claim, MiB, Namespace, Refusing, namespace
 
 

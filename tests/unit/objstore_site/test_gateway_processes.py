@@ -16,14 +16,14 @@ from typing import Any
 import pytest
 
 from core.errors import ConfigurationError
-from objstore_site import gateway
+from objstore_site.processes import gateway
 from tests.support.nodes import wait_until
 
 # What a worker serves here: its own process id; `/slow` after it has said so on standard output.
 _PROGRAM = r"""
 import asyncio, os, sys
 from types import SimpleNamespace
-from objstore_site import gateway
+from objstore_site.processes import gateway
 
 class Application:
     async def open(self, settings):

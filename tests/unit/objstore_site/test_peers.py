@@ -6,7 +6,7 @@ import pytest
 from django.test import RequestFactory
 
 from core.config import override
-from objstore_site import peers
+from objstore_site.console import peers
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from django.core.management.base import CommandError
 
 from core import clock
 from core import config as configuration
-from jobs import statements
+from django_common import statements
 from jobs.partitions import BY_DAY
 from objstore_site.local import credentials as told
 from objstore_site.local.home import Home

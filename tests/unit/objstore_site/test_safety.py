@@ -9,7 +9,7 @@ import pytest
 
 from core.config import config
 from core.errors import ConfigurationError
-from objstore_site.safety import (
+from objstore_site.processes.safety import (
     connections_needed,
     refuse_absent_redis,
     refuse_unsafe_database,

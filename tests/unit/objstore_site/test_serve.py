@@ -10,7 +10,7 @@ import pytest
 HEAVY = {"aiohttp", "asyncio", "celery", "django", "psycopg", "redis"}
 
 
-@pytest.mark.parametrize("module", ["objstore_site.serve", "objstore_site.metrics_port"])
+@pytest.mark.parametrize("module", ["objstore_site.serve", "objstore_site.processes.metrics_port"])
 def test_starting_a_role_loads_no_driver_and_no_framework(module: str) -> None:
     assert not HEAVY & loaded_by(f"import {module}")
 

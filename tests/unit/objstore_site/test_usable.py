@@ -8,7 +8,7 @@ import pytest
 
 from core.config import config
 from core.errors import ConfigurationError
-from objstore_site.usable import refuse_unusable_settings
+from objstore_site.processes.usable import refuse_unusable_settings
 
 
 @pytest.mark.parametrize("name", ["foo", "ec-99-1"])

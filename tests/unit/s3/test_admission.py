@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from core import metrics
 from core.config import Config
+from core.observability import metrics
 from s3.gateway import Gateway
 from s3.wire import Call, Reply
 from tests.support.asgi import Client, FakeStore, Handled, assert_refused

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from core import metrics
 from core.config import config
+from core.observability import metrics
 from s3.application import Application
 
 

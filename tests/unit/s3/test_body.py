@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from core.checksums import EMPTY_SHA256
 from core.errors import IncompleteBody, RequestTimeout, XAmzContentSHA256Mismatch
-from core.streams import Whole
-from s3.body import Hashed, Incoming, Watch, drain, gathered
+from core.hashing.checksums import EMPTY_SHA256
+from core.io.streams import Whole
+from s3.request.body import Hashed, Incoming, Watch, drain, gathered
 
 
 def receiving(*pieces: bytes) -> Any:

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import IncompleteBody, InvalidChunkSizeError, SignatureDoesNotMatch, StoreError
-from s3.chunked import ChunkedBody
+from s3.request.chunked import ChunkedBody
 from tests.support.chunked import (
     BIG,
     NAME,

@@ -10,8 +10,8 @@ from core.errors import (
     MetadataTooLarge,
     OperationNotImplemented,
 )
-from s3 import drafts
-from s3.bodies import checksum_claim, content_md5
+from s3.handlers import drafts
+from s3.request.bodies import checksum_claim, content_md5
 from s3.shapes.tagging import parse_tagging_header
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from core.sigv4_client import Signer
+from core.signing.sigv4_client import Signer
 from s3.wire import Call, Reply
 from tenants.access import compile_policy
 from tests.support import asgi

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from core.errors import NoSuchKey, NotModified
-from objects.found import Found
+from objects.metadata.found import Found
 from s3.wire import Call, Reply
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, make_client

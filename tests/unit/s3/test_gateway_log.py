@@ -10,8 +10,8 @@ from typing import IO
 import orjson
 import pytest
 
-from core import metrics
-from s3.access_log import AccessLog
+from core.observability import metrics
+from s3.worker.access_log import AccessLog
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, make_client
 

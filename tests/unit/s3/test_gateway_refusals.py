@@ -14,13 +14,13 @@ from xml.etree import ElementTree
 import orjson
 import pytest
 
-from core import metrics
 from core.config import Config
-from core.sigv4_client import Signer
-from s3 import connection
-from s3.access_log import AccessLog
+from core.observability import metrics
+from core.signing.sigv4_client import Signer
 from s3.gateway import Gateway
+from s3.http import connection
 from s3.wire import Reply
+from s3.worker.access_log import AccessLog
 from tests.support import asgi
 from tests.support.asgi import FakeStore, Handled
 from tests.support.peer import Peer, turns

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 import pytest
 
 from core.config import Config
-from core.database import Lanes
-from s3.health import Readiness
+from core.db.pools import Lanes
+from s3.worker.health import Readiness
 
 PATIENCE_S = 120.0
 NOWHERE = "redis://127.0.0.1:1/0"

@@ -15,7 +15,7 @@ from core.errors import (
     InvalidURI,
     StoreError,
 )
-from s3.target import Hosts, decode, parse_query, split_path
+from s3.request.target import Hosts, decode, parse_query, split_path
 
 HOSTS = Hosts(("localhost", "s3.localhost", "store.example"))
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import MalformedXML
-from s3 import xml
+from s3.shapes import xml
 
 # Any character XML can carry; control characters travel as references, which only XML 1.1 reads.
 TEXT = st.text(st.characters(min_codepoint=32, exclude_categories=["Cs", "Cc"]))

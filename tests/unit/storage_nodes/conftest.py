@@ -13,7 +13,7 @@ from psycopg import sql
 
 from core import clock
 from core import config as configuration
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.clock import FakeClock
 from tests.support.nodes import RunningNode, running_node
 

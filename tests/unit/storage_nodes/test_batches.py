@@ -9,9 +9,9 @@ import pytest
 from core import failpoints
 from core.config import NEVER, override
 from core.errors import DriveFenced
-from storage_nodes import batches, fanout
-from storage_nodes.batches import SMALLEST
 from storage_nodes.located import Stored
+from storage_nodes.write import batches, fanout
+from storage_nodes.write.batches import SMALLEST
 from tests.support.segments import SegmentsBench, located, until
 
 VERSION = UUID(int=9)

@@ -9,8 +9,8 @@ import pytest
 from django.core.management import CommandError
 
 from core import clock
+from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node, SegmentShard
-from storage_nodes.registration import register_node
 from tenants.models import Audit
 from tests.support.clusters import store_coded
 from tests.support.commands import run, run_json

@@ -8,14 +8,14 @@ from uuid import UUID
 
 import pytest
 
-from core import metrics
 from core.config import config
 from core.errors import DriveFenced
-from core.metrics import Metric
+from core.observability import metrics
+from core.observability.metrics import Metric
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located, Stored
-from storage_nodes.race import Pace
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName, first_copy
+from storage_nodes.read.race import Pace
 from tests.support.clock import FakeClock
 from tests.support.segments import HandTimer, SegmentsBench, located, until
 

@@ -5,7 +5,7 @@ from uuid import UUID
 import pytest
 
 from core.errors import DatabaseUnavailable
-from storage_nodes.damage import QUIET_S, SLOW_S, Damage
+from storage_nodes.read.damage import QUIET_S, SLOW_S, Damage
 from tests.support.clock import FakeClock
 
 SEGMENT = UUID(int=5)

@@ -9,8 +9,8 @@ from django.core.management import CommandError
 from django.db import connection
 
 from core import config as configuration
+from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node
-from storage_nodes.registration import register_node
 from storage_nodes.segment_models import Segment
 from tenants.models import Audit
 from tests.support.clusters import store_coded

@@ -6,8 +6,8 @@ import asyncio
 from time import monotonic
 from typing import Any, cast
 
-from storage_nodes.fanout import Fanout
 from storage_nodes.stores.base import ShardFile
+from storage_nodes.write.fanout import Fanout
 
 GRACE_S = 1.5
 TOOK_S = 0.2

@@ -15,8 +15,8 @@ from uuid import UUID
 
 import pytest
 
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
-from storage_nodes.shard_name import ShardName
 from tests.support.read_bench import ReadBench, reading
 from tests.support.repository import REPOSITORY
 

@@ -12,10 +12,10 @@ import pytest
 from core import clock
 from core import config as configuration
 from core.config import config
-from core.database import Lanes
-from storage_nodes.health import NODE_PATIENCE, Health, run
+from core.db.pools import Lanes
+from storage_nodes.cluster.health import NODE_PATIENCE, Health, run
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.keyfile import NodeKey
-from storage_nodes.shard_name import ShardName
 from tests.support.clock import ShiftedClock
 from tests.support.nodes import (
     RunningNode,

@@ -9,10 +9,10 @@ import pytest
 
 from core import config as configuration
 from core.config import config
-from core.database import Lanes
+from core.db.pools import Lanes
 from core.errors import DriveGone
-from storage_nodes.inventory import Inventory, count_active
-from storage_nodes.shard_name import ShardName
+from storage_nodes.cluster.inventory import Inventory, count_active
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.http import HttpShardStore
 from storage_nodes.stores.local import LocalShardStore

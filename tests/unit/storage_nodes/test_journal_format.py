@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import BadFormat, ShardCorrupt
-from storage_nodes.journal_format import (
+from journal.format import (
     FOOTER_SIZE,
     HEADER_SIZE,
     Decoder,
@@ -24,7 +24,7 @@ from storage_nodes.journal_format import (
     decode,
     parse_header,
 )
-from storage_nodes.shard_name import JournalName
+from storage_nodes.formats.shard_name import JournalName
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden" / "journal-1"

@@ -8,9 +8,9 @@ from uuid import UUID
 import pytest
 
 from core.config import config
+from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
 from storage_nodes.segments import Segments
-from storage_nodes.shard_name import ShardName, first_copy
 from storage_nodes.stores.local import LocalShardStore
 from storage_nodes.stores.local_reader import LocalShardReader
 from tests.support.nodes import RunningNode, running_node

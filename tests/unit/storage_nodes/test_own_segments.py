@@ -7,10 +7,10 @@ import pytest
 
 from core import clock
 from core.errors import NotEnoughDrives
-from storage_nodes.own_segments import FORGOTTEN_S
-from storage_nodes.pack_format import parse_record, record_length
-from storage_nodes.segment_writer import SegmentWriter
-from storage_nodes.shard_file import HEADER_SIZE
+from storage_nodes.formats.pack_format import parse_record, record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.write.own_segments import FORGOTTEN_S
+from storage_nodes.write.segment_writer import SegmentWriter
 from tests.support.clock import FakeClock
 from tests.support.large_bodies import BODY, FAILURE, STRIPE, BodyBench
 from tests.support.segments import until

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from core.errors import DriveFenced, QuorumNotMet, SegmentClosed
-from storage_nodes.pack import STALL_S
-from storage_nodes.pack_format import scan
+from storage_nodes.formats.pack_format import scan
+from storage_nodes.write.pack import STALL_S
 from tests.support.clock import FakeClock
 from tests.support.pack_bench import LAG_S, SEGMENT, PackBench, stored
 from tests.support.segments import until

@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import BadFormat, ShardCorrupt
-from storage_nodes.pack_format import (
+from storage_nodes.erasure.striping import BLOCK
+from storage_nodes.formats.pack_format import (
     RECORD_HEADER,
     FoundRecord,
     SegmentRecords,
@@ -18,7 +19,6 @@ from storage_nodes.pack_format import (
     record_length,
     scan,
 )
-from storage_nodes.striping import BLOCK
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden" / "pack-space-1"

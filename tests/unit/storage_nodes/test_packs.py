@@ -10,13 +10,13 @@ import pytest
 
 from core.config import Packing, config
 from core.errors import DriveFenced, NotEnoughDrives, SegmentClosed
-from storage_nodes.fleet import Avoided
+from storage_nodes.cluster.fleet import Avoided
+from storage_nodes.formats.pack_format import parse_record, record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE, parse_header
+from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Stored
-from storage_nodes.pack_format import parse_record, record_length
-from storage_nodes.packs import Packs
 from storage_nodes.policy import Ack
-from storage_nodes.shard_file import HEADER_SIZE, parse_header
-from storage_nodes.shard_name import ShardName, first_copy
+from storage_nodes.write.packs import Packs
 from tests.support.clock import FakeClock
 from tests.support.segments import HandTimer, MemoryBench, until
 

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from storage_nodes import placement
-from storage_nodes.placement import place
+from storage_nodes.cluster import placement
+from storage_nodes.cluster.placement import place
 from storage_nodes.policy import policy
 
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator
 import pytest
 
 from core.errors import NotEnoughShards, ShardMissing, StaleEpoch
-from storage_nodes.race import MIN_HEDGE_S, Pace, first_answers
+from storage_nodes.read.race import MIN_HEDGE_S, Pace, first_answers
 
 
 class Attempts:

@@ -9,9 +9,9 @@ import pytest
 
 from core import clock
 from core.errors import ShardMissing
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
-from storage_nodes.shard_name import ShardName
-from storage_nodes.shard_reads import MAX_AGE_S
+from storage_nodes.read.shard_reads import MAX_AGE_S
 from tests.support.clock import FakeClock
 from tests.support.read_bench import LARGE, MEDIUM, SMALL, ReadBench, reading
 from tests.support.segments import until

@@ -6,9 +6,9 @@ from itertools import combinations
 import pytest
 
 from core.errors import NotEnoughShards
-from storage_nodes.pack_format import record_length
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.pack_format import record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.read_bench import LARGE, MEDIUM, SMALL, ReadBench, reading
 
 

@@ -11,10 +11,10 @@ from django.core.management import CommandError
 from core import config as configuration
 from core.errors import ConfigurationError
 from core.names import new_id
+from storage_nodes.cluster.registration import Registered, register_node
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.models import Drive, Node, Zone
 from storage_nodes.node.identity import format_drive
-from storage_nodes.registration import Registered, register_node
-from storage_nodes.shard_name import ShardName
 from tests.support.commands import run
 from tests.support.nodes import files_below
 

@@ -11,14 +11,14 @@ import pytest
 
 from core.errors import NotEnoughShards, ShardCorrupt
 from core.names import new_id
-from storage_nodes import copies, encoder, rebuild
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.copies import Copies
-from storage_nodes.gather import Gathering, gathered_size
-from storage_nodes.pack_format import parse_record, record_length
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.pack_format import parse_record, record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE, parse_footer
+from storage_nodes.formats.shard_name import ShardName, first_copy
+from storage_nodes.maintenance import copies, encoder, rebuild
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.gather import Gathering, gathered_size
 from storage_nodes.policy import policy
-from storage_nodes.shard_file import HEADER_SIZE, parse_footer
-from storage_nodes.shard_name import ShardName, first_copy
 from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.packed import packed, random_payloads
 

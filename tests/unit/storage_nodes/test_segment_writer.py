@@ -8,12 +8,12 @@ from weakref import ref
 import pytest
 
 from core.errors import QuorumNotMet, SegmentClosed
-from storage_nodes.coding import PyeclibCoder
+from storage_nodes.erasure.coding import PyeclibCoder
+from storage_nodes.erasure.striping import Striping
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Stored
-from storage_nodes.segment_writer import SegmentWriter
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
-from storage_nodes.striping import Striping
+from storage_nodes.write.segment_writer import SegmentWriter
 from tests.support.large_bodies import BODY, CELL, FAILURE, SETTINGS, STRIPE, BodyBench
 from tests.support.segments import until
 
@@ -87,7 +87,7 @@ async def test_a_long_body_keeps_the_parity_of_its_last_segments_only(
         made.append(ref(memory))
         return memoryview(memory)
 
-    monkeypatch.setattr("storage_nodes.coded_sink.page_aligned", parity)
+    monkeypatch.setattr("storage_nodes.write.coded_sink.page_aligned", parity)
     writer = bench.writer()
     for _ in range(4):
         await writer.feed(BODY)

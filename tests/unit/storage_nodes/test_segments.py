@@ -7,9 +7,9 @@ import pytest
 
 from core import failpoints
 from core.errors import InvalidArgument, SegmentClosed
-from storage_nodes.pack_format import scan
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.pack_format import scan
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.segments import SegmentsBench, located
 
 VERSION = UUID(int=9)

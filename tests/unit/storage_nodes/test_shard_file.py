@@ -8,7 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import BadFormat, ShardCorrupt
-from storage_nodes.shard_file import (
+from storage_nodes.erasure.striping import BLOCK
+from storage_nodes.formats.shard_file import (
     HEADER_SIZE,
     TRAILER_SIZE,
     BlockSums,
@@ -20,8 +21,7 @@ from storage_nodes.shard_file import (
     salt,
     verify_blocks,
 )
-from storage_nodes.shard_name import ShardName
-from storage_nodes.striping import BLOCK
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden" / "shard-1.0"

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from storage_nodes.shard_name import JournalName, ShardName, parse_name
+from storage_nodes.formats.shard_name import JournalName, ShardName, parse_name
 
 SEGMENT = UUID("0190a0b0-c0d0-7000-8000-00000000abcd")
 

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from storage_nodes.striping import BLOCK, Striping
+from storage_nodes.erasure.striping import BLOCK, Striping
 
 CELL = 8192
 stripings = st.builds(

@@ -7,9 +7,9 @@ from uuid import UUID
 
 import pytest
 
-from storage_nodes.placement import place
+from storage_nodes.cluster.placement import place
+from storage_nodes.cluster.tolerance import tolerance
 from storage_nodes.policy import policy
-from storage_nodes.tolerance import tolerance
 
 EC63 = policy("ec-6-3")
 

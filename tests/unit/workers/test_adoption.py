@@ -12,9 +12,9 @@ from core import config as configuration
 from core import failpoints
 from core.errors import FailpointRaised
 from jobs.step import NotYet
-from storage_nodes import layouts, rebuild, retired
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import layouts, rebuild, retired
 from tests.support.coded import coded, payload_of
 from tests.support.drives import ask, big
 from tests.support.work import perform, rounds_of

@@ -10,8 +10,8 @@ from core import clock, failpoints
 from core import config as configuration
 from core.errors import FailpointRaised
 from core.names import new_id
-from storage_nodes import layouts, orphans, retired
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import layouts, orphans, retired
 from tests.support.clock import FakeClock
 from tests.support.drives import ask, big, forget
 from tests.support.nodes import running_node

@@ -10,18 +10,18 @@ from uuid import UUID
 import pytest
 from django.db import connection, transaction
 
-from core import bridge
 from core import config as configuration
+from core.io import bridge
 from core.names import new_id
-from objects import rewrite
-from storage_nodes import encoder, layouts
-from storage_nodes.coded_layout import CodedLayout
-from storage_nodes.gather import Moved
-from storage_nodes.pack_format import aligned, record_length
+from objects.maintenance import rewrite
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.erasure.striping import BLOCK
+from storage_nodes.formats.pack_format import aligned, record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.maintenance import encoder, layouts
+from storage_nodes.maintenance.gather import Moved
 from storage_nodes.policy import policy
-from storage_nodes.shard_file import HEADER_SIZE
 from storage_nodes.stores.memory import MemoryShardStore
-from storage_nodes.striping import BLOCK
 from tests.support.coded import content, payload_of
 from tests.support.drives import CLUSTER, MemoryStorage, SealedPack, ask, forget, located
 from tests.support.sparse import coded_packs, leave, state

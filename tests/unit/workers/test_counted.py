@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from core import metrics
-from storage_nodes import layouts
+from core.observability import metrics
+from storage_nodes.maintenance import layouts
 from tests.support.coded import coded
 from tests.support.drives import ask, big
 from tests.support.work import perform

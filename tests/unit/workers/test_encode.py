@@ -10,8 +10,8 @@ from jobs.catalogue import ENCODE
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from jobs.step import NotYet
-from objects import rewrite
-from storage_nodes import layouts
+from objects.maintenance import rewrite
+from storage_nodes.maintenance import layouts
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, ask, big, forget, located
 from tests.support.work import perform, rounds_of

@@ -7,8 +7,8 @@ import pytest
 from core import failpoints
 from core.errors import FailpointRaised
 from jobs.step import NotYet
-from storage_nodes import layouts
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import layouts
 from tests.support.coded import payload_of
 from tests.support.drives import MemoryStorage, SealedPack, ask, big, forget, located
 from tests.support.work import perform, rounds_of

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from buckets import control
-from core import metrics
 from core.names import new_id
-from jobs import statements
+from core.observability import metrics
+from django_common import statements
 from jobs.catalogue import USAGE
 from storage_nodes.models import Drive, Node, Zone
 from tenants import accounts

@@ -10,14 +10,14 @@ from dataclasses import dataclass
 
 import pytest
 
-from core import bridge
 from core.errors import NodeUnreachable
-from jobs import statements
-from storage_nodes import layouts
-from storage_nodes.journal_files import drives_for
-from storage_nodes.placement import place, replace
+from core.io import bridge
+from django_common import statements
+from journal.files import drives_for
+from storage_nodes.cluster.placement import place, replace
+from storage_nodes.formats.shard_name import JournalName, ShardName, first_copy
+from storage_nodes.maintenance import layouts
 from storage_nodes.policy import policy
-from storage_nodes.shard_name import JournalName, ShardName, first_copy
 from storage_nodes.stores.local import LocalShardStore
 from tests.support.coded import payload_of
 from tests.support.drives import MemoryStorage, SealedPack, big

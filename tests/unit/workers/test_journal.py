@@ -11,8 +11,9 @@ import pytest
 from buckets import control
 from core import failpoints
 from core.errors import FailpointRaised
-from jobs import statements
-from storage_nodes.shard_name import FileName, JournalName
+from django_common import statements
+from journal import queries as rows
+from storage_nodes.formats.shard_name import FileName, JournalName
 from tenants import accounts
 from tests.support.drives import MemoryStorage
 from tests.support.journals import (
@@ -26,7 +27,6 @@ from tests.support.journals import (
     settle,
 )
 from workers import journal
-from workers import journal_rows as rows
 from workers import storage as worker_storage
 from workers.journal import MOST_CHANGES, SNAPSHOT
 

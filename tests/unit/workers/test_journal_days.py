@@ -7,11 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from jobs import statements
+from django_common import statements
+from journal import queries as rows
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes
 from tests.support.local_store import wait_for
-from workers import journal_rows as rows
 
 WAITING = """
 SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'

@@ -8,11 +8,11 @@ import pytest
 
 from core import clock
 from core.errors import QuorumNotMet
-from jobs import statements
+from django_common import statements
 from jobs.models import Job
 from jobs.step import NotYet
-from storage_nodes import retired
-from storage_nodes.shard_name import FileName, JournalName
+from storage_nodes.formats.shard_name import FileName, JournalName
+from storage_nodes.maintenance import retired
 from tests.support.clock import FakeClock
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes, files, kinds, reached, settle

@@ -7,7 +7,7 @@ import threading
 import psycopg
 import pytest
 
-from jobs import statements
+from django_common import statements
 from jobs.catalogue import PARTITIONS
 from jobs.partitions import BY_DAY, DAYS_AHEAD
 from tests.support.nodes import wait_until

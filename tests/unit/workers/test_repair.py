@@ -10,9 +10,9 @@ from core import config as configuration
 from core import failpoints
 from core.errors import FailpointRaised
 from jobs.step import NotYet
-from storage_nodes import layouts, rebuild
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import layouts, rebuild
 from tests.support.coded import coded, payload_of
 from tests.support.drives import SealedPack, big, forget, located
 from tests.support.work import perform

@@ -10,9 +10,9 @@ import pytest
 
 from core import config as configuration
 from jobs.step import NotYet
-from storage_nodes import layouts, rebuild, returning
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import layouts, rebuild, returning
 from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.coded import coded, payload_of
 from tests.support.drives import MemoryStorage, SealedPack, ask, big

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from jobs import statements
+from django_common import statements
 from workers.beat import queue_due
 
 pytestmark = pytest.mark.usefixtures("journaled")

@@ -7,10 +7,10 @@ import asyncio
 import psycopg
 import pytest
 
-from jobs import statements
-from storage_nodes import journal_files
-from storage_nodes.fleet import Avoided
-from storage_nodes.shard_name import FileName
+from django_common import statements
+from journal import files as journal_files
+from storage_nodes.cluster.fleet import Avoided
+from storage_nodes.formats.shard_name import FileName
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes, files
 from workers import journal

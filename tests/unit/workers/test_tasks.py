@@ -10,10 +10,10 @@ from celery.fixups.django import DjangoWorkerFixup
 from django.db import Error
 from redis import Redis
 
-from core import metrics
 from core.config import config
 from core.names import new_id
-from jobs import statements
+from core.observability import metrics
+from django_common import statements
 from jobs.catalogue import ENCODE, FAMILIES, SEAL, USAGE
 from objstore_site.celery import app
 from tests.support.work import owe

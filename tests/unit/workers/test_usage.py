@@ -9,7 +9,7 @@ from django.db import connection
 
 from buckets import control
 from core.names import new_id
-from jobs import statements
+from django_common import statements
 from jobs.catalogue import USAGE
 from tenants import accounts
 from tests.support.work import job, owe

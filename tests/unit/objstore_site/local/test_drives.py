@@ -11,7 +11,7 @@ from core.config import config, override
 from core.errors import ConfigurationError
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
-from storage_nodes import default_policy
+from storage_nodes.cluster import default_policy
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import policy
 from tenants.models import Audit, Tenant

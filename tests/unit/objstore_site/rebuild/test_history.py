@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from core.errors import ConfigurationError
-from jobs import statements
-from objstore_site.rebuild.rebuilding import rebuild
-from storage_nodes.shard_name import JournalName
+from django_common import statements
+from journal.rebuild.rebuilding import rebuild
+from storage_nodes.formats.shard_name import JournalName
 from tenants import accounts
 from tests.support import session
 from tests.support.journals import copy_changes

@@ -9,10 +9,10 @@ import psycopg
 import pytest
 
 from core.names import new_id
-from jobs import statements
-from objstore_site.rebuild.rebuilding import rebuild
-from objstore_site.rebuild.report import Report
-from storage_nodes.shard_name import ShardName
+from django_common import statements
+from journal.rebuild.rebuilding import rebuild
+from journal.rebuild.report import Report
+from storage_nodes.formats.shard_name import ShardName
 from tests.support.drives import CLUSTER, SealedPack
 from tests.support.journals import copy_changes
 from tests.support.packed import packed

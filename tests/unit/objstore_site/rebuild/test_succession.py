@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from objstore_site.rebuild.succession import Came, Went, superseded
+from journal.rebuild.succession import Came, Went, superseded
 
 
 def at(second: int) -> datetime:

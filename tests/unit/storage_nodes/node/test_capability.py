@@ -5,8 +5,8 @@ from uuid import UUID
 import pytest
 
 from core.errors import CapabilityRefused
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node import capability
-from storage_nodes.shard_name import ShardName
 
 SECRET = bytes(range(32))
 NAME = ShardName(UUID(int=5), 3, 1)

@@ -12,8 +12,8 @@ import pytest
 from core import config as configuration
 from core import failpoints
 from core.errors import CapabilityRefused, DriveGone, NodeUnreachable, StoreError
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.identity import format_drive
-from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from tests.support.nodes import RunningNode, eventually, files_below
 from tests.support.repository import REPOSITORY

@@ -9,11 +9,11 @@ import pytest
 
 from core.errors import StoreError
 from core.names import new_id
-from storage_nodes import copies, encoder, rebuild
-from storage_nodes.coded_layout import CodedLayout
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import copies, encoder, rebuild
 from storage_nodes.policy import policy
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from tests.support.nodes import RunningNode, files_below, running_node
 from tests.support.packed import packed, random_payloads

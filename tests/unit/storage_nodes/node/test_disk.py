@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from core.malloc import page_aligned
+from core.io.malloc import page_aligned
 from storage_nodes.node.disk import Disk
 
 PAGE = 4096

@@ -8,8 +8,8 @@ from uuid import UUID
 import pytest
 
 from core.errors import DriveFenced, DriveGone, ShardExists, ShardMissing
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.drafts import OpenFile
-from storage_nodes.shard_name import ShardName
 from tests.support.disks import DriveOnDisk, TestDisk
 from tests.support.nodes import files_below
 

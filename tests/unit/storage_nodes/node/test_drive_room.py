@@ -8,8 +8,8 @@ from uuid import UUID
 import pytest
 
 from core.errors import DriveFull
+from storage_nodes.formats.shard_name import JournalName, ShardName
 from storage_nodes.node.drive import DriveLimits
-from storage_nodes.shard_name import JournalName, ShardName
 from tests.support.disks import DriveOnDisk, TestDisk
 from tests.support.nodes import files_below
 

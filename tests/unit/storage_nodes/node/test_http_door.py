@@ -16,9 +16,9 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.http_door import HttpDoor
 from storage_nodes.node.keyfile import NodeKey
-from storage_nodes.shard_name import ShardName
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from tests.support.clock import FakeClock
 from tests.support.disks import DriveOnDisk

@@ -10,11 +10,11 @@ from uuid import UUID
 import pytest
 
 from core.errors import DriveFenced, DriveGone
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.identity import DriveRefused, format_drive, read_identity
 from storage_nodes.node.page import PageView
 from storage_nodes.node.slot import Slots
-from storage_nodes.shard_name import ShardName
 from tests.support.disks import NO_LIMITS, DriveOnDisk, TestDisk
 from tests.support.nodes import files_below
 

@@ -12,8 +12,8 @@ import pytest
 
 from core import failpoints
 from core.errors import DriveFenced, DriveFull, FailpointRaised
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.drive import DriveLimits
-from storage_nodes.shard_name import ShardName
 from tests.support.clock import FakeClock
 from tests.support.disks import DriveOnDisk, TestDisk
 from tests.support.nodes import files_below

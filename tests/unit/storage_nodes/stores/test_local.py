@@ -15,7 +15,7 @@ from core.errors import (
     DriveGone,
     NodeUnreachable,
 )
-from storage_nodes.shard_name import ShardName
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.local import LocalShardStore
 from storage_nodes.stores.local_file import LocalShardFile
 from tests.support.nodes import RunningNode, eventually, opened

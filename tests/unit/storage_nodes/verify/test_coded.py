@@ -10,14 +10,14 @@ from uuid import UUID
 import pytest
 
 from core.errors import ShardCorrupt
-from storage_nodes import encoder
-from storage_nodes.coded_layout import CodedLayout
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums, footer_size
+from storage_nodes.formats.shard_name import FileName
+from storage_nodes.maintenance import encoder
+from storage_nodes.maintenance.verify import coded
+from storage_nodes.maintenance.verify.findings import Finding, Throttle
 from storage_nodes.policy import policy
-from storage_nodes.shard_file import HEADER_SIZE, BlockSums, footer_size
-from storage_nodes.shard_name import FileName
 from storage_nodes.stores.memory import MemoryShardStore
-from storage_nodes.verify import coded
-from storage_nodes.verify.findings import Finding, Throttle
 from tests.support.drives import CLUSTER
 from tests.support.shard_stores import AttendedStore
 from tests.support.verifying import flip, shorter

@@ -10,8 +10,8 @@ import pytest
 from django.core.management import call_command
 from django.core.management.base import CommandError
 
-from storage_nodes.verify import text
-from storage_nodes.verify.findings import Tally, Throttle
+from storage_nodes.maintenance.verify import text
+from storage_nodes.maintenance.verify.findings import Tally, Throttle
 from tests.support.clock import FakeClock
 from tests.support.drives import SealedPack
 from tests.support.verifying import Stock

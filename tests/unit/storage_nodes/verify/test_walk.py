@@ -8,11 +8,11 @@ from uuid import UUID
 import pytest
 from django.db import connection
 
-from storage_nodes import layouts
-from storage_nodes.pack_format import RECORD_HEADER
-from storage_nodes.shard_file import HEADER_SIZE
-from storage_nodes.shard_name import FileName, ShardName
-from storage_nodes.verify import walk
+from storage_nodes.formats.pack_format import RECORD_HEADER
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import FileName, ShardName
+from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance.verify import walk
 from tests.support.drives import SealedPack, ask, forget
 from tests.support.verifying import Stock, flip, shorter
 

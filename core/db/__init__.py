@@ -1,0 +1,1 @@
+"""PostgreSQL without Django: connection parameters, pools, prepared statements and batching."""

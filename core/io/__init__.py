@@ -1,0 +1,1 @@
+"""Files, buffers, streams, threads and the bridge to the event loop."""

@@ -1,0 +1,1 @@
+"""How settings are read: values, files, flags and their precedence. `core.config` lists them."""

@@ -1,0 +1,1 @@
+"""AWS Signature Versions 2 and 4."""

@@ -1,0 +1,1 @@
+"""Helpers that all Django applications share: admin base classes, commands and raw SQL."""

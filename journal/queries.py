@@ -1,0 +1,280 @@
+"""What the `journal` family asks the database: how far it is, new changes, a snapshot's rows.
+
+Here: one question each, with its SQL. Not here: files and drives, what is done when.
+
+`Place` orders changes by (xid, id). Only changes below the oldest running transaction are taken:
+nothing can appear behind them any more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from uuid import UUID, uuid4
+
+import psycopg
+from django.db import connection, transaction
+
+from core.config import config
+from core.db import conninfo
+from django_common import statements
+from journal.format import Place
+
+# In the order in which rebuild puts them back, each by its primary key.
+TABLES = (
+    "tenant",
+    "account_user",
+    "access_key",
+    "audit",
+    "zone",
+    "node",
+    "drive",
+    "bucket",
+    "bucket_document",
+    "segment",
+    "version",
+    "upload",
+    "part",
+    "extent",
+)
+_FETCH = 2000
+# Fewer: one change may have megabytes of extents.
+_CHANGES = 500
+# Deleted in some 50 ms: the journal does not wait, nor does anybody else.
+_STRAYS = 10_000
+# Between two fetches lie writes to drives. Holding no transaction id, it holds up nobody.
+PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
+
+STATE = """
+SELECT lineage, origin, origin = journal_origin(), number, xid::text, id, snapshot,
+       previous_snapshot, snapshot_bytes, segments, bytes,
+       coalesce(snapshot_at NOT BETWEEN now() - interval '1 day' AND now(), true),
+       coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true)
+FROM journal_state
+"""
+# Its snapshot is still to come and will hold all that has ended by now.
+BEGIN = """
+INSERT INTO journal_state AS known (lineage, origin, number, xid)
+VALUES (%(lineage)s, journal_origin(), %(number)s, pg_snapshot_xmin(pg_current_snapshot()))
+ON CONFLICT (single) DO UPDATE SET
+    lineage = excluded.lineage, origin = excluded.origin,
+    number = greatest(known.number, excluded.number), xid = excluded.xid, id = 0, snapshot = NULL,
+    previous_snapshot = NULL, segments = 0, bytes = 0, snapshot_bytes = 0, snapshot_at = NULL
+WHERE known.lineage = %(known)s
+"""
+# Of ids no transaction of this server has had: changes of another, restored from a dump of it. They
+# would be taken for new ones once it has come so far.
+DROP_FOREIGN = "DELETE FROM change WHERE xid >= pg_snapshot_xmax(pg_current_snapshot())"
+# Likewise files that wait for the journal (storage_nodes/sql/retire.sql).
+RETIRE_FOREIGN = """
+UPDATE retired_layout SET since = pg_current_xact_id()
+WHERE since >= pg_snapshot_xmax(pg_current_snapshot())
+"""
+# Whole transactions only: half of one would be a state that never was. `most` says where to stop.
+# json, not jsonb, here and of a snapshot's rows: to sort the names costs as much as all the rest.
+CHANGES = """
+WITH stop AS (
+    SELECT coalesce(
+        (SELECT xid FROM change
+          WHERE (xid, id) > (%(xid)s::text::xid8, %(id)s)
+            AND xid < pg_snapshot_xmin(pg_current_snapshot())
+          ORDER BY xid, id OFFSET %(most)s - 1 LIMIT 1),
+        pg_snapshot_xmin(pg_current_snapshot())) AS xid
+)
+SELECT xid::text::bigint, id, json_build_object(
+    'kind', kind, 'at', at, 'bucket', bucket_id, 'key', key, 'seq', seq, 'body', body)::text
+FROM change
+WHERE (xid, id) > (%(xid)s::text::xid8, %(id)s)
+  AND xid < pg_snapshot_xmin(pg_current_snapshot()) AND xid <= (SELECT xid FROM stop)
+ORDER BY xid, id
+"""
+SEQUENCES = """
+SELECT jsonb_build_object(
+    'visible', pg_current_snapshot()::text, 'at', now(),
+    'version_seq', (SELECT last_value FROM version_seq),
+    'revision_seq', (SELECT last_value FROM revision_seq),
+    'change_id_seq', (SELECT last_value FROM change_id_seq),
+    'layout_epoch_seq', (SELECT last_value FROM layout_epoch_seq))::text
+"""
+ADVANCE = """
+UPDATE journal_state SET
+    number = number + 1, xid = %(to_xid)s::text::xid8, id = %(to_id)s, copied = now(),
+    segments = segments + 1, bytes = bytes + %(bytes)s
+WHERE lineage = %(lineage)s AND number = %(number)s
+  AND (xid, id) = (%(xid)s::text::xid8, %(id)s)
+"""
+TAKE_NUMBER = """
+UPDATE journal_state SET number = number + 1
+WHERE lineage = %(lineage)s AND number = %(number)s RETURNING xid::text::bigint, id
+"""
+FINISH = """
+UPDATE journal_state SET
+    previous_snapshot = snapshot, snapshot = %(number)s, snapshot_bytes = %(bytes)s,
+    snapshot_at = now(), segments = segments - %(segments)s, bytes = bytes - %(before)s
+WHERE lineage = %(lineage)s AND (snapshot IS NULL OR snapshot < %(number)s)
+"""
+# One probe of the index, however many wait.
+LAG = """
+SELECT extract(epoch FROM now() - at) FROM change
+WHERE (xid, id) > (coalesce((SELECT xid FROM journal_state), '0'),
+                   coalesce((SELECT id FROM journal_state), 0))
+ORDER BY xid, id LIMIT 1
+"""
+# Among the first of them by the index: a day of many would be read whole each time.
+DROP_STRAYS = """
+DELETE FROM change_default WHERE ctid = ANY (ARRAY(
+    SELECT place FROM (
+        SELECT ctid AS place, at FROM change_default
+        WHERE (xid, id) <= ((SELECT xid FROM journal_state), (SELECT id FROM journal_state))
+        ORDER BY xid, id LIMIT %(most)s) eldest
+    WHERE at < date_trunc('day', now(), 'UTC') - make_interval(days => %(days)s)))
+"""
+TENDED = "UPDATE journal_state SET tended = now()"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class State:
+    """How far the journal on the drives is."""
+
+    lineage: UUID
+    origin: str
+    is_ours: bool
+    number: int
+    reached: Place
+    snapshot: int | None
+    previous_snapshot: int | None
+    snapshot_bytes: int
+    segments: int
+    bytes: int
+    snapshot_is_old: bool
+    to_be_tended: bool
+
+
+def state(tend_s: float) -> State | None:
+    """None before the first round of this database."""
+    rows = statements.rows(STATE, tend_s=tend_s)
+    if not rows:
+        return None
+    row = rows[0]
+    return State(
+        lineage=row[0],
+        origin=row[1],
+        is_ours=row[2],
+        number=row[3],
+        reached=Place(int(row[4]), row[5]),
+        snapshot=row[6],
+        previous_snapshot=row[7],
+        snapshot_bytes=row[8],
+        segments=row[9],
+        bytes=row[10],
+        snapshot_is_old=row[11],
+        to_be_tended=row[12],
+    )
+
+
+def begin_lineage(known: State | None, number: int) -> None:
+    """A new history, whose files are numbered above `number`; of rival beginners one wins."""
+    statements.changed(DROP_FOREIGN)
+    statements.changed(RETIRE_FOREIGN)
+    statements.changed(
+        BEGIN, lineage=uuid4(), number=number, known=known.lineage if known else UUID(int=0)
+    )
+
+
+def changes(after: Place, most: int, most_bytes: int) -> list[tuple[int, int, str]]:
+    """The next changes that nothing can come before any more: xid, id, payload.
+
+    The transaction that reaches `most` changes or `most_bytes` is the last.
+    """
+    found: list[tuple[int, int, str]] = []
+    held = 0
+    with transaction.atomic(), connection.chunked_cursor() as cursor:
+        cursor.execute(CHANGES, {"xid": str(after.xid), "id": after.id, "most": most})
+        while batch := cursor.fetchmany(_CHANGES):
+            for change in batch:
+                if held >= most_bytes and change[0] != found[-1][0]:
+                    return found
+                found.append(change)
+                held += len(change[2])
+    return found
+
+
+def lag_s() -> float:
+    """The age of the oldest change that is on no drive yet; 0 when there is none."""
+    oldest = statements.rows(LAG)
+    return float(oldest[0][0]) if oldest else 0.0
+
+
+def advance(known: State, reached: Place, length: int) -> bool:
+    """These changes are on drives as file `known.number + 1`; False: somebody else was faster."""
+    return bool(
+        statements.changed(
+            ADVANCE,
+            lineage=known.lineage,
+            number=known.number,
+            xid=str(known.reached.xid),
+            id=known.reached.id,
+            to_xid=str(reached.xid),
+            to_id=reached.id,
+            bytes=length,
+        )
+    )
+
+
+def take_number(known: State) -> Place | None:
+    """Take `known.number + 1` for a snapshot; everything up to the answer will be visible in it."""
+    rows = statements.rows(TAKE_NUMBER, lineage=known.lineage, number=known.number)
+    return Place(*rows[0]) if rows else None
+
+
+def finish_snapshot(known: State, number: int, length: int) -> None:
+    """A snapshot is complete on drives."""
+    statements.changed(
+        FINISH,
+        lineage=known.lineage,
+        number=number,
+        bytes=length,
+        segments=known.segments,
+        before=known.bytes,
+    )
+
+
+def tended() -> None:
+    statements.changed(TENDED)
+
+
+def drop_day(keep_days: int) -> bool:
+    """The oldest day of changes that are all on drives goes; False: there was none."""
+    return bool(statements.one("SELECT journal_drop_day(%(days)s)", days=keep_days))
+
+
+def drop_strays(keep_days: int) -> int:
+    """Some such changes of days that had no partition of their own go; how many."""
+    return statements.changed(DROP_STRAYS, days=keep_days, most=_STRAYS)
+
+
+class Snapshot:
+    """All rows of all tables as of one moment, on a connection of its own."""
+
+    def __init__(self) -> None:
+        self._connection = conninfo.connect(
+            config().database, "objstore journal", required=PATIENCE
+        )
+        self._connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
+        self._connection.read_only = True
+        row = self._connection.execute(SEQUENCES).fetchone()
+        assert row is not None
+        # What transactions it sees, when it was taken, and how far the sequences had run.
+        self.about: str = row[0]
+
+    def rows(self) -> Iterator[Sequence[tuple[str, str]]]:
+        """Table and row as JSON, a few thousand at a time."""
+        for table in TABLES:
+            with self._connection.cursor(name="snapshot") as cursor:
+                cursor.itersize = _FETCH
+                cursor.execute(f"SELECT row_to_json(t)::text FROM {table} t ORDER BY id")
+                while rows := cursor.fetchmany(_FETCH):
+                    yield [(table, row[0]) for row in rows]
+
+    def close(self) -> None:
+        self._connection.close()

@@ -1,0 +1,1 @@
+"""Receiving bodies: hashing, verifying and making them durable."""

@@ -1,0 +1,167 @@
+"""Digests of a body, and whether they are what the client claimed.
+
+Here: which digests a body needs, in which thread they are computed, the order in which wrong claims
+are told. Not here: where the bytes come from or go (intake, copy).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Iterable
+from concurrent.futures import Executor
+from typing import Self
+
+from core.errors import BadDigest, XAmzContentSHA256Mismatch
+from core.hashing import checksums
+from core.hashing.checksums import Hasher
+from core.hashing.md5 import Md5
+from core.io import progress
+from objects.ingest.draft import Draft
+from objects.ingest.hashed_together import Together
+
+# A thread's turn costs about as long as hashing 30 KiB: pieces are gathered to this before it.
+_GATHERED = 512 << 10
+# To this while many bodies are under way: others are being hashed meanwhile.
+_CROWDED = 1 << 20
+# What is left of a body at its end is hashed on the loop's thread below this.
+_QUICK = 16 << 10
+
+
+class Hashing:
+    """The digests of one body, fed piece by piece, in a `with`.
+
+    The CRCs take microseconds per MiB and run where they are fed. MD5 and the SHAs run in threads,
+    at most one load behind: each in its own while few bodies are under way, with more of them all
+    in one, but for MD5, which is taken further together with theirs.
+    """
+
+    __slots__ = (
+        "_algorithm", "_crc", "_gathered", "_loop", "_md5", "_pending", "_shas", "_size",
+        "_threads", "_together",
+    )  # fmt: skip
+
+    def __init__(self, draft: Draft, threads: Executor, together: Together) -> None:
+        self._algorithm = _algorithm_of(draft)
+        self._together = together
+        self._md5: Md5 | Hasher | None = None  # chosen when the first load is there
+        self._shas: dict[str, Hasher] = {}
+        if draft.sha256 is not None:
+            self._shas["SHA256"] = checksums.hasher("SHA256")
+        self._crc: Hasher | None = None
+        if self._algorithm in checksums.CRCS:
+            self._crc = checksums.hasher(self._algorithm)
+        elif self._algorithm not in self._shas:
+            self._shas[self._algorithm] = checksums.hasher(self._algorithm)
+        self._threads = threads
+        self._loop = asyncio.get_running_loop()
+        self._gathered: list[bytes] = []
+        self._size = 0
+        self._pending: list[asyncio.Future[None]] = []
+
+    def __enter__(self) -> Self:
+        self._together.begin()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._together.end()
+        for one in self._pending:
+            one.cancel()
+
+    async def feed(self, piece: bytes) -> None:
+        """Take a piece in; the next calls may wait until it has been hashed."""
+        progress.advance()
+        if self._crc is not None:
+            self._crc.update(piece)
+        self._gathered.append(piece)
+        self._size += len(piece)
+        if self._size >= _GATHERED and (self._size >= _CROWDED or not self._together.is_crowded):
+            await self._catch_up()
+            self._hand_over()
+
+    async def verify(self, draft: Draft, trailer: dict[str, str]) -> tuple[str, dict[str, str]]:
+        """The ETag and the checksum to keep, once every claim was found true."""
+        await self._catch_up()
+        if self._size >= _QUICK or isinstance(self._md5, Md5):
+            self._hand_over(is_last=True)
+            await self._catch_up()
+        else:
+            self._md5 = self._md5 or checksums.hasher("MD5")
+            _update((self._md5, *self._shas.values()), self._gathered)
+        assert self._md5 is not None
+        md5 = self._md5.digest()
+        if draft.sha256 is not None:
+            _check_sha256(draft.sha256, self._shas["SHA256"].digest().hex())
+        raw = (self._crc or self._shas[self._algorithm]).digest()
+        return _check_rest(draft, trailer, md5, self._algorithm, raw)
+
+    def _hand_over(self, *, is_last: bool = False) -> None:
+        """Give what has gathered to threads."""
+        load, self._gathered, self._size = self._gathered, [], 0
+        self._together.gave_load(id(self))
+        if self._md5 is None:
+            self._md5 = self._together.md5() or checksums.hasher("MD5")
+        by_itself = list(self._shas.values())
+        if isinstance(self._md5, Md5):
+            self._pending.append(self._together.take(self._md5, load, is_last=is_last))
+        else:
+            by_itself.append(self._md5)
+        turns = [by_itself] if self._together.is_crowded else [[one] for one in by_itself]
+        for turn in filter(None, turns):
+            self._pending.append(self._loop.run_in_executor(self._threads, _update, turn, load))
+
+    async def _catch_up(self) -> None:
+        if self._pending and isinstance(self._md5, Md5):
+            self._together.hurry(self._pending[0])
+        while self._pending:
+            await self._pending[-1]
+            self._pending.pop()
+
+
+def _update(hashers: Iterable[Hasher], load: list[bytes]) -> None:
+    for hasher in hashers:
+        for piece in load:
+            hasher.update(piece)
+
+
+def verify_small(
+    content: bytes, draft: Draft, trailer: dict[str, str]
+) -> tuple[str, dict[str, str]]:
+    """The same for a body in memory that is too small to be worth a thread."""
+    if draft.sha256 is not None:
+        _check_sha256(draft.sha256, hashlib.sha256(content).hexdigest())
+    md5 = hashlib.md5(content, usedforsecurity=False).digest()
+    algorithm = _algorithm_of(draft)
+    return _check_rest(draft, trailer, md5, algorithm, checksums.digest(algorithm, content))
+
+
+def _algorithm_of(draft: Draft) -> str:
+    if draft.checksum is not None:
+        return draft.checksum.algorithm
+    return draft.algorithm or checksums.DEFAULT
+
+
+def _check_sha256(claimed: str, found: str) -> None:
+    if found != claimed.lower():
+        raise XAmzContentSHA256Mismatch(
+            ClientComputedContentSHA256=claimed, S3ComputedContentSHA256=found
+        )
+
+
+def _check_rest(
+    draft: Draft, trailer: dict[str, str], md5: bytes, algorithm: str, raw: bytes
+) -> tuple[str, dict[str, str]]:
+    if draft.content_md5 is not None and draft.content_md5 != md5:
+        raise BadDigest(
+            expected_digest=checksums.encode(draft.content_md5),
+            calculated_digest=checksums.encode(md5),
+        )
+    value = checksums.encode(raw)
+    if draft.checksum is not None:
+        claimed = draft.checksum.value
+        if claimed is None:
+            claimed = trailer.get(checksums.HEADER_PREFIX + algorithm.lower(), "")
+            checksums.decode(algorithm, claimed)
+        if claimed != value:
+            raise BadDigest(f"The {algorithm} you specified did not match what we received.")
+    return md5.hex(), {"algorithm": algorithm, "type": "FULL_OBJECT", "value": value}

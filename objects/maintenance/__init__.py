@@ -1,0 +1,1 @@
+"""Changes to object metadata that background jobs make."""

@@ -1,0 +1,1 @@
+"""Object metadata in PostgreSQL: batched look-ups and commits."""

@@ -1,0 +1,216 @@
+"""Look-ups: the questions of concurrent requests, answered by one statement in one snapshot.
+
+Here: batching, and turning a row of the answer into `Found`. Not here: the SQL (sql/lookup.sql),
+what is remembered of keys and buckets (identities), any decision.
+
+Promise: a question joins only a batch that has not been sent, so its answer holds everything
+committed before it was asked; what is remembered is used only at the revisions the answer shows.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Any, NamedTuple
+from uuid import UUID
+
+import orjson
+
+from buckets.values import BucketView
+from core.db.coalesce import Coalescer
+from core.db.pools import LOOKUP, MISC, Lanes, Row
+from core.observability import metrics
+from objects.metadata.found import Found, Question, VersionView, locations_of
+from objects.metadata.identities import Remembered
+from objects.metadata.long_lists import LongLists, Texts
+from storage_nodes.located import Located
+from tenants.principal import Caller
+
+MAX_BATCH = 64
+# A turn of an idle loop takes microseconds. At 32 connections one turn makes batches of 14, four
+# make them so much larger that a GET or HEAD takes a tenth less CPU; twelve do no more.
+_TURNS = 4
+# What answers every question, what answers those about current versions, and what answers those
+# about no version.
+_ANY = b"SELECT * FROM find_any($1)"
+_CURRENT = b"SELECT * FROM find_current($1)"
+_WHO = b"SELECT * FROM find_who($1)"
+_LOCATIONS = "SELECT locate(%s)"
+_REST = "SELECT parts, locations FROM find_rest(%s)"
+# The columns that the answer may cut short, and how: see sql/lookup.sql.
+_ID, _PARTS_AT, _LOCATIONS_AT = 6, 17, 21
+_MOST_LOCATIONS = 64
+_LEAST_TEXT = 100  # of one location
+_STANDINGS = 10_000
+
+
+class _Standing(NamedTuple):
+    """What a name, a bucket and the revisions of a look-up come to."""
+
+    revisions: Row
+    caller: Caller | None
+    bucket: BucketView | None
+    decision: dict[str, Any]
+
+
+class Lookups:
+    """The look-ups of one process."""
+
+    __slots__ = ("_asked", "_buckets", "_callers", "_lanes", "_long", "_standings")
+
+    def __init__(
+        self,
+        lanes: Lanes,
+        callers: Remembered[Caller],
+        buckets: Remembered[BucketView],
+        connections: int,
+    ) -> None:
+        self._lanes = lanes
+        self._callers = callers
+        self._buckets = buckets
+        self._long = LongLists(self._rest)
+        self._asked: Coalescer[Question, Row] = Coalescer(
+            self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS
+        )
+        # The last of each name and bucket: all would hold every state of a bucket's documents.
+        self._standings: OrderedDict[tuple[str | None, str | None], _Standing] = OrderedDict()
+
+    async def look(self, question: Question) -> Found:
+        """What there is, as of now."""
+        row = await self._asked.ask(question)
+        standing = self._standings.get((question.access_key, question.bucket))
+        if standing is None or standing.revisions != row[:6]:
+            standing = await self._standing(question, row)
+            if standing is None:
+                return await self.look(question)
+        else:
+            self._callers.hit(standing.caller)
+            self._buckets.hit(standing.bucket)
+        is_there = len(row) > _ID and row[_ID] is not None and standing.bucket is not None
+        long = None
+        if is_there and _is_cut_short(row):
+            long = await self._long.of(row[_ID])
+            if long is None:  # deleted since
+                return await self.look(question)
+        version = VersionView(row[_ID:], long) if is_there else None
+        return Found(question, standing.caller, standing.bucket, version, standing.decision)
+
+    def remembered(self, question: Question) -> Found | None:
+        """Who asks and of what, as the last look-up found it: for what a commit checks again."""
+        assert question.key is None
+        standing = self._standings.get((question.access_key, question.bucket))
+        if standing is None:
+            return None
+        self._callers.hit(standing.caller)
+        self._buckets.hit(standing.bucket)
+        return Found(
+            question,
+            standing.caller,
+            standing.bucket,
+            None,
+            standing.decision,
+            is_remembered=True,
+        )
+
+    async def locations(self, version: VersionView) -> list[Located]:
+        """Where the bytes of a version are now; empty when it is gone."""
+        self._long.forget(version.id)
+        rows = await self._lanes.fetch(MISC, _LOCATIONS, (version.id,))
+        return locations_of(rows[0][0])
+
+    async def drain(self) -> None:
+        await self._asked.drain()
+
+    async def _rest(self, version_id: UUID) -> Texts | None:
+        rows = await self._lanes.fetch(MISC, _REST, (version_id,))
+        return rows[0] if rows else None
+
+    async def _send(self, questions: list[Question]) -> list[Row]:
+        metrics.lookup_batches.add()
+        metrics.lookup_rows.add(by=len(questions))
+        statement = _WHO
+        for question in questions:
+            if question.version is not None:
+                statement = _ANY
+                break
+            if question.key is not None:
+                statement = _CURRENT
+        alike: dict[tuple[str | None, str | None], list[int]] = {}
+        for place, question in enumerate(questions):
+            alike.setdefault((question.access_key, question.bucket), []).append(place)
+        asked: list[dict[str, Any]] = []
+        for (access_key, bucket), places in alike.items():
+            asked.append({"a": access_key, "b": bucket, "k": [questions[n].key for n in places]})
+            if statement is _ANY:
+                asked[-1]["v"] = [questions[n].version for n in places]
+        rows = iter(await self._lanes.call(LOOKUP, statement, (orjson.dumps(asked),)))
+        answers: list[Row] = [()] * len(questions)
+        for places in alike.values():
+            same = next(rows) if statement is _WHO else None
+            for place in places:
+                answers[place] = same or next(rows)
+        return answers
+
+    async def _standing(self, question: Question, row: Row) -> _Standing | None:
+        """Who asks and of what, remembered for those who ask the same at the same revisions; None
+        when the bucket was deleted and made anew since: the row's version is of the old one.
+        """
+        caller: Caller | None = None
+        bucket: BucketView | None = None
+        principal: tuple[int, ...] = row[:3]
+        house: tuple[int, ...] = row[4:6]
+        if principal[0] is not None:
+            caller = self._callers.known(question.access_key, principal)
+            if caller is None:
+                fresh = await self._callers.fresh(question.access_key)
+                if fresh is not None:
+                    principal, caller = fresh
+        if row[3] is not None:
+            bucket = self._buckets.known(question.bucket, house)
+            if bucket is None:
+                loaded = await self._buckets.fresh(question.bucket)
+                if loaded is not None:
+                    house, bucket = loaded
+                    if str(bucket.id) != row[3]:
+                        return None
+        standing = _Standing(row[:6], caller, bucket, _decision(caller, principal, bucket, house))
+        is_known = bucket is not None and (caller is not None or question.access_key is None)
+        if is_known and principal == row[:3] and house == row[4:6]:
+            self._standings[question.access_key, question.bucket] = standing
+            if len(self._standings) > _STANDINGS:
+                self._standings.popitem(last=False)
+        else:
+            self._standings.pop((question.access_key, question.bucket), None)
+        return standing
+
+
+def _is_cut_short(row: Row) -> bool:
+    locations: str | None = row[_LOCATIONS_AT]
+    if row[_PARTS_AT] == "[]":
+        return True
+    if locations is None or len(locations) < _MOST_LOCATIONS * _LEAST_TEXT:
+        return False
+    return len(orjson.loads(locations)) > _MOST_LOCATIONS
+
+
+def _decision(
+    caller: Caller | None,
+    principal: tuple[int, ...],
+    bucket: BucketView | None,
+    house: tuple[int, ...],
+) -> dict[str, Any]:
+    """What the commit re-checks. A batch recognises equal ones when they are one object."""
+    if bucket is None:
+        return {}
+    decision = {
+        "bucket": bucket.id,
+        "bucket_revision": house[0],
+        "owner_revision": house[1],
+    }
+    if caller is not None:
+        decision.update(
+            key=caller.key_id,
+            key_revision=principal[0],
+            user_revision=principal[1],
+            tenant_revision=principal[2],
+        )
+    return decision

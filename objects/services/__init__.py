@@ -1,0 +1,1 @@
+"""The operations on objects that every API calls."""

@@ -1,0 +1,1 @@
+"""The console port's web server and middleware."""

@@ -1,0 +1,1 @@
+"""Server processes and the checks that run before they start."""

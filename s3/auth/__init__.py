@@ -1,0 +1,1 @@
+"""Authentication of S3 requests, and their authorization through the object services."""

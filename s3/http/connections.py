@@ -1,0 +1,107 @@
+"""The connections of one process: made, watched over, and ended together.
+
+Here: how many there may be, how long each may be idle, slow or deaf, and stopping. Not here: one
+connection (s3.http.connection), the processes that listen (objstore_site.processes.gateway).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from core.io import descriptors
+from s3.http.connection import Connection
+from s3.http.exchange import Application, bare_refusal
+
+log = logging.getLogger("s3.connections")
+
+_TELL_EVERY_S = 60.0
+
+
+class Connections:
+    """The connections of one process, and what they have in common.
+
+    `refusing` answers what is no request: its scope says with `status` why, and holds of the
+    request what could be read of it, empty where that is nothing.
+    """
+
+    def __init__(
+        self,
+        application: Application,
+        *,
+        keep_alive_s: float,
+        head_s: float,
+        stall_s: float,
+        refusing: Application = bare_refusal,
+    ) -> None:
+        self.application = application
+        self.refusing = refusing
+        self.open: set[Connection] = set()
+        self.is_stopping = False
+        self._all_gone: asyncio.Future[None] | None = None
+        self._later: list[tuple[Connection, bytes]] = []
+        self._keep_alive_s = keep_alive_s
+        self._head_s = head_s
+        self._stall_s = stall_s
+        self._most = descriptors.allowed() // 2
+        self._told_at = -_TELL_EVERY_S
+
+    def __call__(self) -> Connection:
+        """A protocol for a connection just accepted."""
+        return Connection(self)
+
+    async def watch(self) -> None:
+        """End connections that sit idle, send their head too slowly, or do not read an answer."""
+        every_s = min(self._keep_alive_s, self._head_s, self._stall_s) / 4
+        while True:
+            await asyncio.sleep(every_s)
+            now = asyncio.get_running_loop().time()
+            for one in list(self.open):
+                one.look(now, self._keep_alive_s, self._head_s, self._stall_s)
+
+    async def stop(self) -> None:
+        """Take no further requests; return when those under way have been answered."""
+        self.is_stopping = True
+        self.write_now()
+        for one in list(self.open):
+            one.stop()
+        if self.open:
+            self._all_gone = asyncio.get_running_loop().create_future()
+            await self._all_gone
+
+    def write_later(self, one: Connection, last: bytes) -> None:
+        """Write the end of an answer when this turn of the loop is over.
+
+        Each write wakes a client, which wants the processor at once: reads that are answered
+        together cost less (`benchmarks.by_turns`). Writes come out of their commit together anyway,
+        and the sooner the first client hears, the better.
+        """
+        if not self._later:
+            one.loop.call_soon(self.write_now)
+        self._later.append((one, last))
+
+    def write_now(self) -> None:
+        """Write what waits for the end of this turn."""
+        later, self._later = self._later, []
+        for one, last in later:
+            if not one.transport.is_closing():
+                one.transport.write(last)
+
+    def came(self, one: Connection) -> None:
+        """A connection has been made. One too many is closed at once: half of what the process may
+        have open is for the drives, however many clients there are.
+        """
+        self.open.add(one)
+        if len(self.open) <= self._most:
+            return
+        one.transport.abort()
+        now = one.loop.time()
+        if now - self._told_at >= _TELL_EVERY_S:
+            self._told_at = now
+            log.warning("connections are refused", extra={"open": self._most})
+
+    def gone(self, one: Connection) -> None:
+        """A connection has ended."""
+        self.open.discard(one)
+        if self._all_gone is not None and not self.open and not self._all_gone.done():
+            self._all_gone.set_result(None)

@@ -1,0 +1,1 @@
+"""Parsing an S3 request: target, headers, conditions and body."""

@@ -1,0 +1,86 @@
+"""What the load balancer asks: does this process answer, and could it serve?
+
+`/health` says only that the process runs. `/ready` checks the database, the master key, Redis and
+the drives; its answer is remembered for a second, so asking often costs nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from time import monotonic
+
+import psycopg
+from redis.exceptions import RedisError
+
+from core.errors import ConfigurationError, StoreError
+from core.settings.redis_url import RedisAddress
+from core.wording import counted
+from objects.store import Store
+from storage_nodes.cluster import default_policy
+from storage_nodes.cluster.inventory import count_active
+from storage_nodes.policy import policy
+from tenants.keyring import keyring
+
+_REMEMBER_S = 1.0
+_ANSWER_WITHIN_S = 5.0
+
+
+class Readiness:
+    """The answer to `/ready`, asked at most once a second."""
+
+    def __init__(
+        self, store: Store, redis_url: str, *, answer_within_s: float = _ANSWER_WITHIN_S
+    ) -> None:
+        self._answer_within_s = answer_within_s
+        self._store = store
+        address = RedisAddress.parse(redis_url) if redis_url else None
+        self._redis = address.async_client(timeout_s=answer_within_s) if address else None
+        self._problems: list[str] = []
+        self._asked_at = float("-inf")
+        self._lock = asyncio.Lock()
+        self.is_being_replaced = False
+
+    async def problems(self) -> list[str]:
+        """Why this gateway cannot serve; empty when it can."""
+        if self.is_being_replaced:
+            return ["writes keep failing in this worker; it is being replaced"]
+        async with self._lock:
+            if monotonic() - self._asked_at >= _REMEMBER_S:
+                found = await asyncio.gather(self.storage_problem(), self._delivery())
+                self._problems = [one for one in found if one]
+                self._asked_at = monotonic()
+        return self._problems
+
+    async def close(self) -> None:
+        if self._redis is not None:
+            with contextlib.suppress(RedisError, OSError):
+                await self._redis.aclose()
+
+    async def storage_problem(self) -> str:
+        """What keeps this process from the database, the secrets or enough drives; or nothing."""
+        try:
+            async with asyncio.timeout(self._answer_within_s):
+                drives = await count_active(self._store.lanes)
+                await self._store.ask(keyring().verify)
+                needed = policy(await self._store.ask(default_policy.current)).copies_fast
+        except ConfigurationError:
+            return "the master key is missing or wrong"
+        except (StoreError, psycopg.Error, TimeoutError):
+            return "the database does not answer"
+        if drives < needed:
+            return f"{counted(drives, 'drive')} active, {needed} needed"
+        reachable = await self._store.segments.count_reachable(needed)
+        if reachable < needed:
+            return f"{counted(reachable, 'drive')} reachable from this gateway, {needed} needed"
+        return ""
+
+    async def _delivery(self) -> str:
+        if self._redis is None:
+            return ""
+        try:
+            async with asyncio.timeout(self._answer_within_s):
+                await self._redis.ping()
+        except (RedisError, OSError, TimeoutError):
+            return "Redis does not answer"
+        return ""

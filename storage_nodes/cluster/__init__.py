@@ -1,0 +1,1 @@
+"""The nodes and drives of a cluster: inventory, health, placement, registration and status."""

@@ -1,0 +1,231 @@
+"""How nodes and drives are: asked each second, written down, and acted on.
+
+Here: the loop that polls every node, marks drives as gone and owes the repair of what they held.
+Not here: what the node finds (its `slot`), the repair itself (a job).
+
+A drive is gone when its node has found its identity missing for `gone_after_s` without a break, as
+seen by this process: a late start of the loop condemns nothing. A node that does not answer is
+down; its drives are given much longer, because daemons and hosts restart. When no node at all
+answers, the fault is taken to be on this side, and nothing is concluded.
+Any number of loops may run: all they write is idempotent, and none condemns a node that another
+hears.
+"""
+
+import asyncio
+import logging
+import threading
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+from uuid import UUID
+
+import psycopg
+from psycopg.types.json import Jsonb
+
+from core.clock import monotonic
+from core.config import Config, config
+from core.db.pools import MISC, Lanes
+from core.errors import StoreError
+from storage_nodes.node.keyfile import NodeKey, load
+from storage_nodes.stores.http import HttpNode
+
+log = logging.getLogger(__name__)
+_ASK_WITHIN_S = 3.0
+# Polls a node may miss before it is called down.
+_MISSES = 3
+# How many times longer than a drive a node may be away before its drives are given up.
+NODE_PATIENCE = 60
+# Segments looked at in one statement, and how long a round does so: nodes wait to be asked.
+_OWE_AT_ONCE = 5000
+_OWE_FOR_S = 0.3
+# Repairs are owed again now and then: a segment sealed meanwhile may name a drive long gone.
+_OWE_EVERY_S = 60.0
+_RETRY_S = 1.0
+# Between rounds that took longer than their turn.
+_PAUSE_S = 0.05
+
+_NODES = """
+    SELECT n.id, n.name, n.address, coalesce(array_agg(d.id) FILTER (WHERE d.id IS NOT NULL), '{}'),
+           coalesce(array_agg(d.uuid::text) FILTER (WHERE d.id IS NOT NULL), '{}'), n.last_seen
+      FROM node n LEFT JOIN drive d ON d.node_id = n.id AND d.state NOT IN ('gone', 'removed')
+     GROUP BY n.id ORDER BY n.id
+"""
+_SEEN = "SELECT node_seen(%s, %s, %s)"
+_DOWN = "UPDATE node SET state = 'down' WHERE id = %s AND state <> 'down' RETURNING id"
+_GONE = "SELECT drives_gone(%s, %s)"
+_OWE = "SELECT owe_repairs(%s, %s)"
+_LOST = "SELECT id FROM drive WHERE state IN ('gone', 'removed')"
+_LEAST = UUID(int=0)
+
+
+@dataclass(frozen=True, slots=True)
+class _Node:
+    id: UUID
+    name: str
+    address: str
+    drives: dict[str, int]  # identity -> drive id, of those not given up
+    last_seen: datetime | None  # by any observer
+
+
+class Health:
+    """One observer. Belongs to one event loop."""
+
+    def __init__(self, lanes: Lanes, settings: Config, key: NodeKey) -> None:
+        self._lanes = lanes
+        self._gone_after_s = settings.nodes.gone_after_s
+        self._secret = key.secret
+        self._nodes: dict[str, HttpNode] = {}
+        self._away_since: dict[int, float] = {}
+        self._silent_since: dict[UUID, float] = {}
+        self._misses: dict[UUID, int] = {}
+        self._seen_before: dict[UUID, datetime | None] = {}  # `last_seen` when the silence began
+        self._is_deaf = False
+        self._lost: set[int] = set()  # drives given up, here or by an operator
+        self._owe_at = 0.0
+        self._owe_after: UUID | None = None  # the segment up to which repairs are owed; None: all
+
+    async def round(self) -> None:
+        """Ask every node, write down what it says, and owe what follows."""
+        rows = await self._lanes.fetch(MISC, _NODES)
+        nodes = [
+            _Node(row[0], row[1], row[2], dict(zip(row[4], row[3], strict=True)), row[5])
+            for row in rows
+        ]
+        answers = await asyncio.gather(*(self._ask(node) for node in nodes))
+        if any(answer is not None for answer in answers):
+            self._is_deaf = False
+            for node, answer in zip(nodes, answers, strict=True):
+                await self._write_down(node, answer)
+        elif nodes:
+            self._hear_nobody(nodes)
+        await self._forget(nodes)
+        lost = {drive_id for (drive_id,) in await self._lanes.fetch(MISC, _LOST)}
+        if lost - self._lost or (self._owe_after is None and monotonic() >= self._owe_at):
+            self._owe_at = monotonic() + _OWE_EVERY_S
+            self._owe_after = _LEAST if lost else None
+        self._lost = lost
+        await self._owe_repairs()
+
+    async def close(self) -> None:
+        for node in self._nodes.values():
+            await node.close()
+        self._nodes = {}
+
+    async def _ask(self, node: _Node) -> Any | None:
+        way = self._nodes.get(node.address)
+        if way is None:
+            way = HttpNode(node.address, secret=self._secret, timeout_s=_ASK_WITHIN_S)
+            self._nodes[node.address] = way
+        try:
+            return await way.drives(node.name)
+        except StoreError as error:
+            log.debug("node silent", extra={"node": node.name, "why": str(error)})
+            return None
+
+    async def _write_down(self, node: _Node, answer: Any | None) -> None:
+        """Write one node's answer, or its silence, and give up drives that are due."""
+        if answer is None:
+            await self._silent(node)
+            return
+        self._hears(node)
+        seen = [one for one in answer["drives"] if one["uuid"] and one["state"] != "gone"]
+        await self._lanes.fetch(MISC, _SEEN, (node.id, answer["host"], Jsonb(seen)), writes=True)
+        present = {one["uuid"] for one in seen}
+        for uuid, drive_id in node.drives.items():
+            if uuid in present:
+                self._away_since.pop(drive_id, None)
+        away = [drive_id for uuid, drive_id in node.drives.items() if uuid not in present]
+        await self._give_up(away, self._gone_after_s, "Its node does not find its identity.")
+
+    def _hear_nobody(self, nodes: list[_Node]) -> None:
+        """Gateways may reach them all the same. What is known of silences starts over."""
+        if not self._is_deaf:
+            log.warning("no node answers: their states stay as they are")
+        self._is_deaf = True
+        self._away_since.clear()
+        for node in nodes:
+            self._hears(node)
+
+    def _hears(self, node: _Node) -> None:
+        for known in (self._silent_since, self._misses, self._seen_before):
+            known.pop(node.id, None)
+
+    async def _silent(self, node: _Node) -> None:
+        if node.last_seen != self._seen_before.setdefault(node.id, node.last_seen):
+            self._hears(node)  # another observer does: the fault is on our side
+            self._seen_before[node.id] = node.last_seen
+        misses = self._misses[node.id] = self._misses.get(node.id, 0) + 1
+        if misses >= _MISSES and await self._lanes.fetch(MISC, _DOWN, (node.id,), writes=True):
+            log.warning("node down", extra={"node": node.name})
+        # What was seen before the silence does not count: nobody looked meanwhile.
+        for drive_id in node.drives.values():
+            self._away_since.pop(drive_id, None)
+        since = self._silent_since.setdefault(node.id, monotonic())
+        if monotonic() - since >= self._gone_after_s * NODE_PATIENCE:
+            await self._mark_gone(list(node.drives.values()), "Its node does not answer.")
+
+    async def _give_up(self, away: list[int], after_s: float, why: str) -> None:
+        moment = monotonic()
+        due = [
+            drive_id
+            for drive_id in away
+            if moment - self._away_since.setdefault(drive_id, moment) >= after_s
+        ]
+        await self._mark_gone(due, why)
+
+    async def _mark_gone(self, due: list[int], why: str) -> None:
+        if not due:
+            return
+        gone = await self._lanes.fetch(MISC, _GONE, (due, why), writes=True)
+        for (drive_id,) in gone:
+            log.warning("drive given up", extra={"drive": drive_id, "why": why})
+
+    async def _owe_repairs(self) -> None:
+        """Go on where the last round stopped, for a moment."""
+        until = monotonic() + _OWE_FOR_S
+        while self._owe_after is not None and monotonic() < until:
+            given = (self._owe_after, _OWE_AT_ONCE)
+            [(self._owe_after,)] = await self._lanes.fetch(MISC, _OWE, given, writes=True)
+
+    async def _forget(self, nodes: list[_Node]) -> None:
+        """Drop what belongs to nodes and drives that are no longer asked about."""
+        addresses = {node.address for node in nodes}
+        for address in set(self._nodes) - addresses:
+            await self._nodes.pop(address).close()
+        drives = {drive_id for node in nodes for drive_id in node.drives.values()}
+        for drive_id in set(self._away_since) - drives:
+            del self._away_since[drive_id]
+
+
+def run(stop: threading.Event) -> None:
+    """Watch over nodes and drives in the calling thread until `stop` is set."""
+    asyncio.run(_run(stop, config()))
+
+
+async def _run(stop: threading.Event, settings: Config) -> None:
+    """Nothing ends this loop but `stop`: without it no drive is ever given up and repaired."""
+    while not stop.is_set():
+        try:
+            await _watch(stop, settings)
+        except Exception:
+            log.exception("health starts over")
+            await asyncio.sleep(_RETRY_S)
+
+
+async def _watch(stop: threading.Event, settings: Config) -> None:
+    key = load(settings.nodes.key_file)
+    lanes = Lanes(settings.database, misc=1, name="objstore health")
+    health = Health(lanes, settings, key)
+    try:
+        while not stop.is_set():
+            started = monotonic()
+            try:
+                await health.round()
+            except (StoreError, psycopg.Error) as error:
+                log.warning("health round failed", extra={"why": str(error)})
+                await asyncio.sleep(_RETRY_S)
+            rest = settings.nodes.poll_s - (monotonic() - started)
+            await asyncio.sleep(max(_PAUSE_S, rest))
+    finally:
+        await health.close()
+        await lanes.close()

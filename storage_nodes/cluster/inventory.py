@@ -1,0 +1,260 @@
+"""The cluster's drives as this process knows them, fresh to seconds, and a store for each.
+
+Here: reading the rows, choosing the way to a drive (descriptors on this host, else HTTP).
+Not here: finding out how drives are (`health`), which ones to use (`placement`).
+
+When the database does not answer, the last view stays: drives that fail say so themselves.
+"""
+
+import asyncio
+import logging
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from uuid import UUID
+
+import psycopg
+
+from core.config import Config, Nodes
+from core.db.pools import MISC, Lanes
+from core.errors import DriveGone, StoreError
+from storage_nodes.node.disk import Disk
+from storage_nodes.node.host import this_host
+from storage_nodes.node.keyfile import NodeKey, load
+from storage_nodes.stores.base import ShardStore
+from storage_nodes.stores.http import HttpNode, HttpShardStore
+from storage_nodes.stores.local import LocalShardStore
+from storage_nodes.stores.local_sockets import LocalSockets, NodeSocket
+
+log = logging.getLogger(__name__)
+_REFRESH_S = 1.0
+_PROBE_S = 3.0
+
+DRIVES = """
+    SELECT d.id, d.uuid, d.state, d.weight, d.size_bytes, d.free_bytes, d.device,
+           n.id, n.zone_id, n.address, n.socket, n.host, n.state
+      FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state <> 'removed' ORDER BY d.id
+"""
+TAKERS = """
+    SELECT count(*) FROM drive d JOIN node n ON n.id = d.node_id
+     WHERE d.state = 'active' AND n.state = 'up'
+"""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DriveView:
+    """One drive's row, with what matters of its node's."""
+
+    id: int
+    uuid: UUID
+    state: str
+    weight: float
+    size_bytes: int
+    free_bytes: int
+    device: int | None
+    node: UUID
+    zone: int
+    address: str
+    socket: str | None
+    host: str
+    node_state: str
+
+    @property
+    def disk(self) -> tuple[str, int]:
+        """The physical disk: drives of one file system share it."""
+        return self.host, self.device if self.device is not None else -self.id
+
+    def can_take(self, segment_size: int) -> bool:
+        """Whether new shards may be placed here."""
+        return (
+            self.state == "active"
+            and self.node_state == "up"
+            and self.weight > 0
+            and self.free_bytes >= segment_size
+        )
+
+
+async def count_active(lanes: Lanes) -> int:
+    """How many drives take shards."""
+    rows = await lanes.fetch(MISC, TAKERS)
+    count: int = rows[0][0]
+    return count
+
+
+class Inventory:
+    """The drives of the cluster (a `Fleet`). Belongs to one event loop."""
+
+    def __init__(
+        self, lanes: Lanes, config: Config, key: NodeKey, patience_s: float | None = None
+    ) -> None:
+        self.drives: dict[int, DriveView] = {}
+        self._lanes = lanes
+        self._settings = config.nodes
+        self._segment_size = config.coding.segment_size
+        self._healthy: list[DriveView] = []
+        disk = Disk(skip_fsync=config.proof.skip_fsync)
+        self._routes = _Routes(config.nodes, key, disk, patience_s)
+        self._key = key
+        self._probes: dict[int, asyncio.Task[bool]] = {}
+        self._refreshing: asyncio.Task[None] | None = None
+
+    @classmethod
+    async def open(
+        cls,
+        lanes: Lanes,
+        config: Config,
+        *,
+        patience_s: float | None = None,
+        every_s: float = _REFRESH_S,
+    ) -> "Inventory":
+        """Read the rows once, then every so often until `close`. With `patience_s` a drive of this
+        host is not waited for longer, operation by operation.
+        """
+        inventory = cls(lanes, config, load(config.nodes.key_file), patience_s)
+        await inventory.refresh()
+        inventory._refreshing = asyncio.create_task(inventory._keep_fresh(every_s))
+        return inventory
+
+    @property
+    def cluster(self) -> UUID:
+        return self._key.cluster
+
+    def healthy(self) -> list[DriveView]:
+        """Drives that may be given new shards."""
+        return self._healthy
+
+    def taking_writes(self) -> list[DriveView]:
+        """Drives that take at least what may go into their reserve."""
+        return [one for one in self.drives.values() if one.can_take(0)]
+
+    def store(self, drive_id: int) -> ShardStore:
+        """The way to one drive; DriveGone for one that is gone, removed or unknown."""
+        view = self.drives.get(drive_id)
+        if view is None or view.state == "gone":
+            raise DriveGone(drive=drive_id)
+        return self._routes.to(view)
+
+    async def refresh(self) -> None:
+        """Read the rows now."""
+        rows = await self._lanes.fetch(MISC, DRIVES)
+        self.drives = {row[0]: drive_view(row) for row in rows}
+        self._healthy = [one for one in self.drives.values() if one.can_take(self._segment_size)]
+        await self._routes.forget_all_but(self.drives)
+        await self._routes.probe(self.drives)
+
+    async def count_reachable(self, enough: int) -> int:
+        """How many writable drives answer this process now; stops counting at `enough`."""
+        # All at once, so that a hung drive hides no others; a few per node are sufficient.
+        per_node: Counter[UUID] = Counter()
+        probes = set()
+        for view in self.taking_writes():
+            per_node[view.node] += 1
+            if per_node[view.node] <= enough + 1:
+                probes.add(self._probe(view.id))
+        count = 0
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_PROBE_S):
+                while probes and count < enough:
+                    done, probes = await asyncio.wait(probes, return_when=asyncio.FIRST_COMPLETED)
+                    count += sum(probe.result() for probe in done)
+        return min(count, enough)
+
+    def _probe(self, drive_id: int) -> asyncio.Task[bool]:
+        """The drive's pending probe, or a new one: they must not pile up behind a hung drive."""
+        if drive_id not in self._probes:
+            task = self._probes[drive_id] = asyncio.create_task(self._answers(drive_id))
+            task.add_done_callback(lambda _: self._probes.pop(drive_id))
+        return self._probes[drive_id]
+
+    async def _answers(self, drive_id: int) -> bool:
+        try:
+            await self.store(drive_id).space()
+        except StoreError:
+            return False
+        return True
+
+    async def close(self) -> None:
+        if self._refreshing is not None:
+            self._refreshing.cancel()
+            with suppress(asyncio.CancelledError):
+                await self._refreshing
+        for probe in self._probes.values():
+            probe.cancel()
+        await self._routes.close()
+
+    async def _keep_fresh(self, every_s: float) -> None:
+        while True:
+            await asyncio.sleep(every_s)
+            try:
+                await self.refresh()
+            except (StoreError, psycopg.Error) as error:
+                log.warning("drives not refreshed", extra={"why": str(error)})
+
+
+class _Routes:
+    """A store per drive and the connections per node, made on first use."""
+
+    def __init__(self, settings: Nodes, key: NodeKey, disk: Disk, patience_s: float | None) -> None:
+        self._settings = settings
+        self._secret = key.secret
+        self._disk = disk
+        self._patience_s = patience_s
+        self._host = this_host()
+        self._nodes: dict[str, HttpNode] = {}
+        self._sockets = LocalSockets(key.secret)
+        # By drive and route. Both routes to a drive stay open: files may be in use on either.
+        self._stores: dict[tuple[UUID, str], ShardStore] = {}
+
+    def to(self, view: DriveView) -> ShardStore:
+        route = view.address
+        if view.socket and (view.node, view.socket) in self._sockets.reachable:
+            route = view.socket
+        store = self._stores.get((view.uuid, route))
+        if store is None:
+            store = self._stores[view.uuid, route] = self._make(view, route)
+        return store
+
+    async def probe(self, drives: dict[int, DriveView]) -> None:
+        """Find out which nodes on this kernel can be reached through their sockets."""
+        candidates: dict[NodeSocket, list[UUID]] = {}
+        for view in drives.values():
+            if self._settings.descriptors and view.socket and view.host == self._host:
+                candidates.setdefault((view.node, view.socket), []).append(view.uuid)
+        await self._sockets.probe(candidates)
+
+    async def forget_all_but(self, drives: dict[int, DriveView]) -> None:
+        """Close what no drive needs any more."""
+        routes = {(one.uuid, to) for one in drives.values() for to in (one.address, one.socket)}
+        for store in [self._stores.pop(route) for route in self._stores.keys() - routes]:
+            await store.close()
+        needed = {view.address for view in drives.values()}
+        for address in set(self._nodes) - needed:
+            await self._nodes.pop(address).close()
+
+    async def close(self) -> None:
+        """For good."""
+        await self.forget_all_but({})
+
+    def _make(self, view: DriveView, leads: str) -> ShardStore:
+        timeout_s = self._settings.request_timeout_s
+        if leads == view.socket:
+            return LocalShardStore(
+                view.uuid,
+                socket=Path(leads),
+                secret=self._secret,
+                timeout_s=timeout_s,
+                disk=self._disk,
+                patience_s=self._patience_s,
+            )
+        node = self._nodes.get(leads)
+        if node is None:
+            node = HttpNode(leads, secret=self._secret, timeout_s=timeout_s)
+            self._nodes[leads] = node
+        return HttpShardStore(view.uuid, node)
+
+
+def drive_view(row: tuple[object, ...]) -> DriveView:
+    """The drive in a row of `DRIVES`."""
+    names = tuple(DriveView.__slots__)
+    return DriveView(**dict(zip(names, row, strict=True)))  # type: ignore[arg-type]  # the order of DRIVES

@@ -1,0 +1,84 @@
+"""How many more drives may be lost by what is stored now.
+
+Here: counting the shards of segments at rest that can be read. Not here: what data written next
+would survive (`tolerance`), segments that are still written to.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from django_common import statements
+from storage_nodes.models import Drive, Node
+
+# States of drives whose shards are put back elsewhere.
+LOST = (Drive.State.GONE, Drive.State.REMOVED)
+
+# Shards are looked at one by one only where a drive is away; a million such segments take 4 s.
+# OFFSET 0: otherwise they are, anew, for each column that asks for `readable`.
+_COUNT = """
+    SELECT count(*) FILTER (WHERE readable < due), count(*) FILTER (WHERE is_silent),
+           count(*) FILTER (WHERE readable < needed), min(readable - needed)
+      FROM (SELECT cardinality(s.drives) AS due,
+                   CASE WHEN s.layout = 'coded' THEN split_part(s.storage_policy, '-', 2)::integer
+                        WHEN %(on)s::integer IS NOT NULL AND s.size > ANY (s.confirmed)
+                        THEN greatest(1, cardinality(s.drives) - 1)
+                        ELSE 1 END AS needed,
+                   s.drives && %(silent)s::integer[] AS is_silent,
+                   CASE WHEN s.drives && %(away)s::integer[]
+                        THEN (SELECT count(*) FROM unnest(s.drives) AS drive
+                               WHERE drive <> ALL (%(away)s::integer[]))
+                        ELSE cardinality(s.drives) END - coalesce(noticed.shards, 0) AS readable
+              FROM segment s
+              LEFT JOIN (SELECT b.segment_id, count(*) AS shards
+                           FROM segment_shard b
+                           JOIN segment at ON at.id = b.segment_id AND at.epoch = b.epoch
+                          WHERE b.state <> 'moving'
+                            AND at.drives[b.index + 1] <> ALL (%(away)s::integer[])
+                          GROUP BY b.segment_id) noticed ON noticed.segment_id = s.id
+             WHERE s.state IN ('sealed', 'stored')
+               AND (%(on)s::integer IS NULL OR s.drives @> ARRAY[%(on)s::integer])
+            OFFSET 0) one
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Redundancy:
+    """Of segments at rest."""
+
+    degraded: int  # have fewer shards than due that can be read now
+    out_of_reach: int  # of these, have shards on nodes that are down
+    unreadable: int
+    spare_drives: int | None  # whichever so many are lost, all can be read; None: nothing is stored
+
+
+def redundancy() -> Redundancy:
+    """Of everything stored, as drives and nodes are now."""
+    return _count()
+
+
+def needing(drive: int) -> int:
+    """How many segments with a shard on this drive might not be read without it.
+
+    Whatever was acknowledged is in two copies at least; until a repair has confirmed that each
+    holds everything, as after a gateway was killed, all copies but one are needed.
+    """
+    return _count(without=drive).unreadable
+
+
+def _count(without: int | None = None) -> Redundancy:
+    """With `without`, only segments on that drive, as if it were lost."""
+    lost = Drive.objects.filter(state__in=LOST).values_list("pk", flat=True)
+    down = Drive.objects.filter(node__state=Node.State.DOWN).exclude(state__in=LOST)
+    silent = list(down.values_list("pk", flat=True))
+    # 0 stands for a shard without a drive.
+    away = [without or 0, 0, *lost, *silent]
+    [(degraded, out_of_reach, unreadable, spare)] = statements.rows(
+        _COUNT, away=away, silent=silent, on=without
+    )
+    return Redundancy(
+        degraded=degraded,
+        out_of_reach=out_of_reach,
+        unreadable=unreadable,
+        spare_drives=None if spare is None else max(0, spare),
+    )

@@ -1,0 +1,161 @@
+"""The cluster as an operator sees it: tolerance, capacity, states. Reads only.
+
+Here: putting the rows together. Not here: the judgement (`tolerance`), the page for people
+(`cluster_text`), keeping the rows true (`health`).
+"""
+
+from collections.abc import Iterable
+from dataclasses import asdict
+from datetime import timedelta
+from typing import Any
+from uuid import UUID
+
+from django.db import connection
+
+from core import clock
+from core.config import config
+from core.db.standbys import STANDBYS, Standbys
+from django_common import statements
+from storage_nodes.cluster import default_policy
+from storage_nodes.cluster.capacity import is_full
+from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.redundancy import LOST, redundancy
+from storage_nodes.cluster.tolerance import Tolerance, tolerance
+from storage_nodes.models import Drive, Node
+from storage_nodes.node.keyfile import load
+from storage_nodes.policy import OFFERED, policy
+
+# When nobody has looked at the nodes for so long, the states below are history.
+_STALE_AFTER_S = 15.0
+
+_SEGMENTS = """
+    SELECT state, count(*), coalesce(sum(size), 0)::bigint FROM segment
+     GROUP BY state ORDER BY state
+"""
+
+
+def status() -> dict[str, Any]:
+    """Everything about the cluster at this moment; its keys are an interface."""
+    views = _views()
+    segment_size = config().coding.segment_size
+    usable = [view for view in views if view.can_take(segment_size)]
+    judged = [tolerance(usable, policy(name)) for name in _policies()]
+    standbys = Standbys(*statements.rows(STANDBYS)[0])
+    drives = list(Drive.objects.select_related("node__zone").order_by("node__name", "path"))
+    return {
+        "cluster": str(load(config().nodes.key_file).cluster),
+        "tolerance": _promise(judged[0], standbys.confirmed),
+        "policies": [asdict(one) for one in judged],
+        "metadata": {
+            "synchronous_standbys": standbys.confirmed,
+            "required_standbys": standbys.required,
+            "writes_blocked": standbys.blocks_writes,
+            "reason": standbys.describe(),
+        },
+        "full": is_full(views, policy(judged[0].policy).copies_fast, segment_size),
+        "capacity": _capacity(views),
+        "segments": _segments(),
+        "observed": _observed(),
+        "zones": _zones(drives, views),
+        "nodes": [_node(node) for node in Node.objects.select_related("zone").order_by("name")],
+        "drives": [drive_line(drive) for drive in drives],
+    }
+
+
+def drive_line(drive: Drive) -> dict[str, Any]:
+    """One drive, as commands show it."""
+    is_silent = drive.node.state == Node.State.DOWN and drive.state not in LOST
+    return {
+        "id": drive.pk,
+        "zone": drive.node.zone.name,
+        "node": drive.node.name,
+        "path": drive.path,
+        "state": drive.state,
+        "weight": drive.weight,
+        "size_bytes": drive.size_bytes,
+        "free_bytes": drive.free_bytes,
+        "uuid": str(drive.uuid),
+        "reason": "Out of reach: its node is down." if is_silent else drive.reason,
+    }
+
+
+def _promise(judged: Tolerance, standbys: int) -> dict[str, Any]:
+    """What may be told to a user: the weaker of shards and metadata."""
+    return {
+        "policy": judged.policy,
+        "drives": judged.drives,
+        "nodes": judged.nodes,
+        "zones": judged.zones,
+        "disks": min(judged.disks, standbys),
+        "until_coded": judged.until_coded,
+        "reason": judged.reason,
+    }
+
+
+def _policies() -> list[str]:
+    """The default first, then what is offered."""
+    default = default_policy.current()
+    return list(dict.fromkeys([default, *OFFERED]))
+
+
+def _views() -> list[DriveView]:
+    with connection.cursor() as cursor:
+        cursor.execute(DRIVES)
+        return [drive_view(row) for row in cursor.fetchall()]
+
+
+def _capacity(views: Iterable[DriveView]) -> dict[str, int]:
+    """Sizes count once per physical disk."""
+    present = [view for view in views if view.state in ("active", "draining", "fenced")]
+    disks = {view.disk: view for view in present}
+    size = sum(view.size_bytes for view in disks.values())
+    free = sum(view.free_bytes for view in disks.values())
+    return {"disks": len(disks), "size_bytes": size, "free_bytes": free}
+
+
+def _zones(drives: list[Drive], views: list[DriveView]) -> list[dict[str, Any]]:
+    by_zone: dict[int, list[DriveView]] = {}
+    for view in views:
+        by_zone.setdefault(view.zone, []).append(view)
+    found = {drive.node.zone_id: drive.node.zone.name for drive in drives}
+    return [
+        {"name": name, "drives": len(by_zone.get(zone, [])), **_capacity(by_zone.get(zone, []))}
+        for zone, name in sorted(found.items(), key=lambda each: each[1])
+    ]
+
+
+def _node(node: Node) -> dict[str, Any]:
+    return {
+        "name": node.name,
+        "zone": node.zone.name,
+        "state": node.state,
+        "address": node.address,
+        "last_seen": node.last_seen,
+    }
+
+
+def _segments() -> dict[str, Any]:
+    with connection.cursor() as cursor:
+        cursor.execute(_SEGMENTS)
+        states = {
+            state: {"count": count, "bytes": size} for state, count, size in cursor.fetchall()
+        }
+    return {"states": states, **asdict(redundancy())}
+
+
+def _observed() -> dict[str, Any]:
+    """Whether anybody has looked at the nodes lately."""
+    latest = max((node.last_seen for node in Node.objects.all() if node.last_seen), default=None)
+    fresh = latest is not None and clock.now() - latest < timedelta(seconds=_STALE_AFTER_S)
+    return {"last_seen": latest, "fresh": fresh}
+
+
+def drive_by(text: str) -> Drive | None:
+    """The drive an operator means: its number, identity or path."""
+    drives = Drive.objects.select_related("node__zone")
+    if text.isdecimal() and len(text) < 10:
+        return drives.filter(pk=int(text)).first()
+    try:
+        return drives.filter(uuid=UUID(text)).first()
+    except ValueError:
+        return drives.filter(path=text).exclude(state=Drive.State.REMOVED).first()

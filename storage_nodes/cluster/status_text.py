@@ -1,0 +1,109 @@
+"""The status of the cluster as a page for people. Pure: from `cluster.status()` to text."""
+
+from typing import Any
+
+from core.wording import counted
+from django_common.commands import table
+
+_FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
+
+
+def status_page(found: dict[str, Any]) -> str:
+    """What is promised first, then what it rests on, then who keeps it."""
+    lines = [
+        f"Cluster {found['cluster']}",
+        "",
+        *([_FULL] if found["full"] else []),
+        *_stored(found["segments"]),
+        *_promise(found),
+        *_contents(found),
+    ]
+    for title, rows in (
+        ("Losses survived, by policy", _policies(found)),
+        ("Zones", [_readable(zone) for zone in found["zones"]]),
+        ("Nodes", found["nodes"]),
+        ("Drives", [drive_row(drive) for drive in found["drives"]]),
+    ):
+        lines += ["", title, table(rows)]
+    return "\n".join(lines)
+
+
+def drive_row(drive: dict[str, Any]) -> dict[str, Any]:
+    """One drive's line in a table."""
+    return _readable(_without(drive, "uuid"))
+
+
+def _stored(segments: dict[str, Any]) -> list[str]:
+    """What the data there are still bear; those of the last moments are told of by the promise."""
+    unreadable, spare = segments["unreadable"], segments["spare_drives"]
+    if unreadable:
+        return [f"{counted(unreadable, 'segment')} cannot be read now: too many drives are away."]
+    if spare is None:
+        return []
+    return [f"Data stored before survives the loss of {counted(spare, 'more drive')}."]
+
+
+def _promise(found: dict[str, Any]) -> list[str]:
+    promise = found["tolerance"]
+    losses = [
+        counted(promise["drives"], "drive"),
+        counted(promise["nodes"], "node"),
+        counted(promise["zones"], "zone"),
+        counted(promise["disks"], "physical disk"),
+    ]
+    fresh = counted(promise["until_coded"], "drive")
+    return [
+        f"Data written now ({promise['policy']}) survives the loss of {', '.join(losses[:-1])}",
+        f"or {losses[-1]}.",
+        promise["reason"],
+        f"Until they are coded, small objects survive the loss of {fresh}."
+        if promise["policy"].startswith("ec-")
+        else f"When a write is acknowledged, it survives the loss of {fresh}.",
+        found["metadata"]["reason"],
+    ]
+
+
+def _policies(found: dict[str, Any]) -> list[dict[str, Any]]:
+    """A line each; a reason only where it is another than the one already given."""
+    told = found["tolerance"]["reason"]
+    return [
+        {**_without(one, "needed"), "reason": "" if one["reason"] == told else one["reason"]}
+        for one in found["policies"]
+    ]
+
+
+def _contents(found: dict[str, Any]) -> list[str]:
+    capacity, segments = found["capacity"], found["segments"]
+    count = sum(one["count"] for one in segments["states"].values())
+    silent = segments["out_of_reach"]
+    lines = [
+        f"{counted(capacity['disks'], 'physical disk')} of {size_text(capacity['size_bytes'])},"
+        f" {size_text(capacity['free_bytes'])} free above the reserve.",
+        f"{counted(count, 'segment')}, {segments['degraded']} with fewer shards than due"
+        + (f", {silent} of them with shards out of reach while a node is down." if silent else "."),
+    ]
+    if not found["observed"]["fresh"]:
+        lines.append("Nobody has looked at the nodes lately: the states below may be outdated.")
+    return lines
+
+
+def _readable(row: dict[str, Any]) -> dict[str, Any]:
+    """Bytes as sizes."""
+    return {
+        name.removesuffix("_bytes"): size_text(value) if name.endswith("_bytes") else value
+        for name, value in row.items()
+    }
+
+
+def _without(row: dict[str, Any], *names: str) -> dict[str, Any]:
+    return {name: value for name, value in row.items() if name not in names}
+
+
+def size_text(count: int) -> str:
+    """Bytes as people read them."""
+    size = float(count)
+    for unit in ("B", "KiB", "MiB", "GiB", "TiB"):
+        if size < 1024:
+            return f"{size:.4g} {unit}"
+        size /= 1024
+    return f"{size:.4g} PiB"

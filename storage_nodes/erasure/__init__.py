@@ -1,0 +1,1 @@
+"""Erasure coding: the codec, stripes and coded layouts."""

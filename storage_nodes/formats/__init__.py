@@ -1,0 +1,1 @@
+"""On-disk formats and file names, specified in docs/formats."""

@@ -1,0 +1,1 @@
+"""What background jobs do to segments: encode, repair, collect garbage and verify."""

@@ -1,0 +1,1 @@
+"""The read path: verified, hedged reads that reconstruct missing blocks."""
