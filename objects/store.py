@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Executor, ThreadPoolExecutor
+from contextvars import copy_context
 from functools import partial
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
@@ -161,6 +162,8 @@ class Store:
 
         try:
             async with asyncio.timeout(self.config.database.answer_timeout_s + 5):
-                return await asyncio.get_running_loop().run_in_executor(threads, run)
+                return await asyncio.get_running_loop().run_in_executor(
+                    threads, copy_context().run, run
+                )
         except TimeoutError as why:
             raise UnknownOutcome() from why

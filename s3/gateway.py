@@ -18,6 +18,7 @@ from http import HTTPStatus
 from time import monotonic
 from typing import Any
 
+from core import request_context
 from core.config import Config
 from core.errors import (
     BadRequest,
@@ -118,6 +119,7 @@ class Gateway:
                 self._aim(call, scope)
                 with self._stalls.watch():
                     await self._gate.admit(call, self._store, repeated)
+                    _attribute_changes(call)
                     request_headers.drop_ours(call.headers)
                     incoming = self._framing.incoming(call, receive)
                     call.body = await self._framing.payload(call, incoming, call.operation.body)
@@ -355,6 +357,16 @@ def _new_call(scope: Scope, request_id: str) -> Call:
     call.peer = client[0] if client else ""
     call.secure = scope["scheme"] == "https"
     return call
+
+
+def _attribute_changes(call: Call) -> None:
+    """Each request runs in a task of its own, so the context needs no reset."""
+    principal = "anonymous" if call.caller is None else call.caller.key_id
+    request_context.current.set(
+        request_context.RequestContext(
+            call.operation.name, principal, call.request_id, call.peer, "s3"
+        )
+    )
 
 
 def _no_host(scope: Scope) -> str:
