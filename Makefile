@@ -16,7 +16,7 @@ TESTS ?= tests
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-venv: $(STAMP) ## Make .venv with everything that running and testing need
+venv: $(STAMP) ## Create .venv with the dependencies for running and testing
 
 $(STAMP): requirements/base.txt requirements/test.txt
 	@python="$$($(FIND_PYTHON))"; \
@@ -51,29 +51,29 @@ test: $(VENV)/.installed-clients ## Run every test on real PostgreSQL and Redis
 test-quick: venv ## The unit and architecture tests, without whole clusters (about 3 minutes)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit
 
-lint: venv-dev ## Check format, style and the floors of the house
+lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .
 	$(VENV)/bin/ruff check .
 	$(VENV)/bin/lint-imports
 
-format: venv-dev ## Rewrite files in the house format and mend what can be mended
+format: venv-dev ## Format the code and apply automatic lint fixes
 	$(VENV)/bin/ruff format .
 	$(VENV)/bin/ruff check --fix .
 
 types: venv-dev ## Strict mypy on every source package
 	$(VENV)/bin/mypy
 
-bench: venv ## Measure a store of its own; ARGS="--full", or ARGS=--yardsticks: beside s3rver and moto
+bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory, sustained writes and listings
 	$(PYTHON) -m benchmarks $(ARGS)
 
-chaos: venv ## The long campaign: kill processes at every failpoint, remove drives, replay the ledger
+chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
 	$(PYTHON) -m tests.chaos $(ARGS)
 
-clients: $(VENV)/.installed-clients ## Every real client against a live store, rclone, restic and npm's too; CLIENTS=full: 5,000 files, 2 GiB
+clients: $(VENV)/.installed-clients ## Test real clients, including rclone, restic and aws-sdk-js; CLIENTS=full: 5,000 files, 2 GiB
 	-@$(PYTHON) -m tests.clients.installed aws-sdk-js rclone restic
 	CLIENTS=$(CLIENTS) $(PYTHON) -m pytest --timeout 900 -rs -m "not chaos" $(ARGS) tests/clients
 
-conformance: venv ## A public S3 suite against a store of its own: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"]
+conformance: venv ## Run a public S3 suite against a temporary store: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"]
 	@[ -n "$(SUITE)" ] && [ -n "$(KIT)" ] || { echo "make conformance SUITE=<bare git directory of the suite> KIT=<directory of run_s3tests.sh> [ARGS=\"-g copy -n 2\"]" >&2; exit 2; }
 	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)"
 

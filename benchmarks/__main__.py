@@ -1,34 +1,87 @@
-"""`make bench`: a store of its own in a temporary home, measured by `benchmarks.s3`, and removed.
+"""`make bench`: compare objstore with MinIO, SeaweedFS and Garage (see docs/performance.md).
 
-Arguments are those of `benchmarks.s3`; `--full` also runs the memory, keep-up and listing
-measurements; `--yardsticks` runs `benchmarks.yardsticks` with these arguments instead.
+Exits with 1 if a request to objstore failed or a peer could not be started.
 """
 
 from __future__ import annotations
 
+import argparse
+import asyncio
+import json
+import os
+import platform
 import subprocess
 import sys
+from contextlib import ExitStack
+from pathlib import Path
 
-from benchmarks.own_store import own_store, wait_until_idle
+import psutil
 
-FULL, YARDSTICKS = "--full", "--yardsticks"
+from benchmarks import compare, s3
+from benchmarks.own_store import own_store
+from benchmarks.peers import PEERS, Peer, PeerUnavailable
+
+FULL = ("benchmarks.memory", "benchmarks.keep_up", "benchmarks.listing")
+
+
+def _peers(text: str) -> list[Peer]:
+    names = dict.fromkeys(text.lower().replace(",", " ").split())
+    if names.keys() - {*PEERS, "none"}:
+        raise argparse.ArgumentTypeError(f"choose from {', '.join(PEERS)} or none")
+    return [PEERS[name] for name in names if name != "none"]
+
+
+def _options() -> argparse.Namespace:
+    parser = s3.argument_parser(__doc__)
+    parser.set_defaults(seconds=2.0)
+    parser.add_argument(
+        "--peers", type=_peers, default=",".join(PEERS), help="any of %(default)s, or none"
+    )
+    parser.add_argument("--full", action="store_true", help=f"also run {', '.join(FULL)}")
+    parser.add_argument("--yardsticks", action="store_true", help="compare with peers (default)")
+    options = parser.parse_args()
+    if min(options.runs, options.conc, options.seconds) <= 0:
+        parser.error("--runs, --conc and --seconds must be above 0")
+    return options
+
+
+def _compare(options: argparse.Namespace) -> int:
+    stores, notes = {compare.OURS: s3.access_of(options)}, []
+    with ExitStack() as cleanup:
+        for peer in options.peers:
+            try:
+                stores[peer.name] = cleanup.enter_context(peer.running())
+                notes.append(f"- {peer.name} {peer.version()}: {peer.durability}.")
+            except PeerUnavailable as error:
+                notes.append(f"- NOT MEASURED: {peer.name}: {error}")
+        results = asyncio.run(compare.measure(stores, options))
+    ours = results[compare.OURS]
+    if options.out:
+        Path(options.out).write_text(json.dumps([cell.summary() for cell in ours], indent=1))
+    conditions = (
+        f"{os.cpu_count()} {platform.machine()} cores shared with the client,"
+        f" {psutil.virtual_memory().total / 2**30:.0f} GiB of memory,"
+        f" Python {platform.python_version()}. {options.conc} connections, {options.payload}"
+        f" payloads, medians of {options.runs} round(s) of {options.seconds:g} s.\n"
+        "In parentheses: objstore's rate divided by that store's."
+    )
+    table = compare.table(results, options.conc)
+    print(
+        s3.report(ours), "## Results", conditions, table, "\n".join(notes), sep="\n\n", flush=True
+    )
+    return int(len(stores) <= len(options.peers) or any(cell.errors for cell in ours))
 
 
 def main() -> int:
-    """The worst exit status of what was run."""
-    arguments = [argument for argument in sys.argv[1:] if argument not in (FULL, YARDSTICKS)]
-    first = "benchmarks.yardsticks" if YARDSTICKS in sys.argv else "benchmarks.s3"
-    modules = [first]
-    if FULL in sys.argv:
-        modules += ["benchmarks.memory", "benchmarks.keep_up", "benchmarks.listing"]
-    worst = 0
-    with own_store() as store:
-        wait_until_idle(store.home)
-        for module in modules:
-            given = arguments if module == first else []
-            command = [sys.executable, "-m", module, "--home", str(store.home), *given]
-            worst = max(worst, subprocess.run(command, check=False).returncode)
-    return worst
+    """Run the benchmarks and return the exit status."""
+    options = _options()
+    with ExitStack() as cleanup:
+        options.home = options.home or cleanup.enter_context(own_store()).home
+        statuses = [_compare(options)]
+        for module in FULL if options.full else ():
+            command = [sys.executable, "-m", module, "--home", str(options.home)]
+            statuses.append(subprocess.run(command, check=False).returncode)
+    return int(any(statuses))
 
 
 if __name__ == "__main__":

@@ -146,7 +146,8 @@ class Bench:
             cells.append(await self._cell("HEAD", size, connections, heads))
         gone = [Ask(self._signer.head("DELETE", paths[i]), (), None, status=204) for i in stored]
         cells.append(await self._cell("DELETE", size, connections, gone))
-        await self._clear([paths[i] for n, i in enumerate(stored) if n not in set(cells[-1].done)])
+        deleted = set(cells[-1].done)
+        await self._clear([paths[i] for n, i in enumerate(stored) if n not in deleted])
         return cells
 
     def _puts(self, paths: list[str], bodies: Bodies) -> list[Ask]:
@@ -279,19 +280,22 @@ def table_row(values: list[str]) -> str:
     return "| " + " | ".join(values) + " |"
 
 
-async def measure(arguments: argparse.Namespace) -> list[Cell]:
-    home = Path(arguments.home) if arguments.home else None
+def access_of(arguments: argparse.Namespace) -> Access:
     if arguments.endpoint:
-        access = Access(
+        return Access(
             endpoint=arguments.endpoint,
             access_key=arguments.access,
             secret_key=arguments.secret,
             region=arguments.region,
         )
-    elif home:
-        access = Access.of_home(home)
-    else:
-        raise SystemExit("give --home, or --endpoint with --access and --secret")
+    if arguments.home:
+        return Access.of_home(Path(arguments.home))
+    raise SystemExit("give --home, or --endpoint with --access and --secret")
+
+
+async def measure(arguments: argparse.Namespace) -> list[Cell]:
+    home = Path(arguments.home) if arguments.home else None
+    access = access_of(arguments)
     signed = arguments.payload == "signed"
     bench = Bench(access, home, seconds=arguments.seconds, signed=signed)
     sizes = [parse_size(text) for text in arguments.sizes.split(",")]
@@ -306,8 +310,8 @@ async def measure(arguments: argparse.Namespace) -> list[Cell]:
     return cells
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+def argument_parser(description: str) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--home", help="the store's home: its key, and its processes' CPU")
     parser.add_argument("--endpoint")
     parser.add_argument("--access")
@@ -322,7 +326,11 @@ def main() -> int:
         "--no-single", action="store_true", help="leave the one-connection cells out"
     )
     parser.add_argument("--out", help="write every cell of every run as JSON")
-    arguments = parser.parse_args()
+    return parser
+
+
+def main() -> int:
+    arguments = argument_parser(__doc__).parse_args()
     cells = asyncio.run(measure(arguments))
     if arguments.out:
         Path(arguments.out).write_text(json.dumps([cell.summary() for cell in cells], indent=1))
