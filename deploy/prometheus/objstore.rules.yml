@@ -12,19 +12,19 @@ groups:
         expr: up{job="objstore"} == 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "The metrics port of {{ $labels.instance }} does not answer."}
+        annotations: {summary: "The metrics endpoint on {{ $labels.instance }} is unreachable."}
 
       - alert: ObjstoreNotMeasured
         expr: absent(objstore_jobs)
         for: 2m
         labels: {severity: critical}
-        annotations: {summary: "No dispatcher measures: none runs, or the database does not answer."}
+        annotations: {summary: "Cluster metrics are missing: the dispatcher or the database is down."}
 
       - alert: ObjstoreErrors
         expr: sum(rate(s3_requests_total{status=~"5.."}[5m])) > 0.01 * sum(rate(s3_requests_total[5m]))
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "More than one request in a hundred ends in a server error."}
+        annotations: {summary: "More than 1% of requests fail with a server error."}
 
       - alert: ObjstoreSlow
         expr: |
@@ -32,13 +32,13 @@ groups:
             (rate(s3_request_duration_seconds_bucket{operation=~"PutObject|HeadObject|GetObject"}[5m]))) > 5
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "One {{ $labels.operation }} in a hundred takes more than 5 s."}
+        annotations: {summary: "The p99 latency of {{ $labels.operation }} is above 5 s."}
 
       - alert: ObjstoreOverloaded
         expr: sum(rate(s3_rate_limit_rejected_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "Requests are refused: more are in flight than allowed."}
+        annotations: {summary: "Requests are being rejected at the in-flight limit."}
 
       - alert: ObjstoreCacheMisses
         expr: |
@@ -46,19 +46,19 @@ groups:
             > 0.2 * sum by (cache_type) (rate(s3_cache_hits_total[15m]) + rate(s3_cache_misses_total[15m]))
         for: 30m
         labels: {severity: info}
-        annotations: {summary: "More than one question in five misses the cache of {{ $labels.cache_type }}."}
+        annotations: {summary: "The {{ $labels.cache_type }} cache miss rate is above 20%."}
 
       - alert: ObjstoreNodeDown
         expr: max(objstore_nodes{state="down"}) > 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "A node does not answer: what its drives hold is out of reach."}
+        annotations: {summary: "A storage node is down and its drives are unreachable."}
 
       - alert: ObjstoreDriveLost
         expr: max(objstore_drives{state=~"gone|fenced"}) > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "Drives are gone or fenced."}
+        annotations: {summary: "At least one drive is missing or fenced."}
 
       - alert: ObjstoreDriveFills
         expr: |
@@ -66,7 +66,7 @@ groups:
             or predict_linear(objstore_drive_free_bytes[6h], 86400) < 0
         for: 30m
         labels: {severity: warning}
-        annotations: {summary: "Drive {{ $labels.drive }} is 90 % full, or will be full within a day."}
+        annotations: {summary: "Drive {{ $labels.drive }} is 90% full, or will be full within a day."}
 
       - alert: ObjstoreCorruption
         expr: sum(increase(objstore_shards_noticed_total{why="corrupt"}[1h])) > 0
@@ -77,20 +77,20 @@ groups:
         expr: max(objstore_encode_lag_seconds) > 900
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "A sealed segment has been waiting to be coded for more than 15 minutes."}
+        annotations: {summary: "Erasure coding is more than 15 minutes behind."}
 
       - alert: ObjstoreJournalLag
         expr: max(objstore_journal_lag_seconds) > 60
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "For over a minute a metadata change has been in the database only."}
+        annotations: {summary: "The metadata journal is more than a minute behind the database."}
 
       - alert: ObjstoreJobsFailed
         expr: max by (family) (objstore_jobs{state="failed"}) > 0
         labels: {severity: warning}
-        annotations: {summary: "Jobs of the family {{ $labels.family }} have failed for good."}
+        annotations: {summary: "Jobs of type {{ $labels.family }} have exhausted their retries."}
 
       - alert: ObjstoreCommitsUnknown
         expr: sum(increase(objstore_commit_unknown_total[15m])) > 0
         labels: {severity: warning}
-        annotations: {summary: "The database broke off while it was committing."}
+        annotations: {summary: "A database connection was lost during a commit."}
