@@ -33,7 +33,7 @@ def _peers(text: str) -> list[Peer]:
 
 def _options() -> argparse.Namespace:
     parser = s3.argument_parser(__doc__)
-    parser.set_defaults(seconds=2.0)
+    parser.set_defaults(seconds=1.5)
     parser.add_argument(
         "--peers", type=_peers, default=",".join(PEERS), help="any of %(default)s, or none"
     )
