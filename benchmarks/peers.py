@@ -174,7 +174,7 @@ class Peer:
 
 
 PEERS = {
-    "minio": Peer("MinIO", "minio-server", "6+3 erasure code, its default syncing", _start_minio),
+    "minio": Peer("MinIO", "minio-server", "6+3 erasure code, files synced", _start_minio),
     "seaweedfs": Peer("SeaweedFS", "seaweedfs", "one copy, no fsync", _start_seaweedfs),
     "garage": Peer("Garage", "garage", "one copy, no fsync", _start_garage),
 }
