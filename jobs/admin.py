@@ -7,20 +7,13 @@ from uuid import UUID
 
 from django.contrib import admin, messages
 from django.db.models import QuerySet
-from django.db.models.expressions import RawSQL
 from django.http import HttpRequest
 
 from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from django_common.admin_lists import KnownValues, LongList
 from jobs import control
 from jobs.catalogue import FAMILIES
-from jobs.models import Change, Job, JobDone, JobFamily
-
-# As the rebuild tells them apart.
-KINDS = (
-    "put", "marker", "complete", "delete", "amend", "upload", "part", "abort", "forget",
-    "rewrite", "configuration", "place", "segment", "audit",
-)  # fmt: skip
+from jobs.models import Job, JobDone, JobFamily
 
 
 class FamilyFilter(KnownValues):
@@ -28,13 +21,6 @@ class FamilyFilter(KnownValues):
 
     title = parameter_name = "family"
     values = FAMILIES
-
-
-class KindFilter(KnownValues):
-    """Changes as the journal tells them apart."""
-
-    title = parameter_name = "kind"
-    values = KINDS
 
 
 @admin.register(Job)
@@ -114,14 +100,3 @@ class JobFamilyAdmin(KeptAdmin):
     def resume(self, request: HttpRequest, chosen: QuerySet[JobFamily]) -> None:
         for family in chosen:
             control.resume_family(family.name, actor(request))
-
-
-@admin.register(Change)
-class ChangeAdmin(LongList):
-    """The journal's rows, the latest first."""
-
-    list_display = ("id", "at", "kind", "bucket_id", "key", "seq")
-    list_filter = (KindFilter, "at")
-    search_fields = ("=bucket_id", "key")
-    # The journal's one index.
-    ordering = (RawSQL("xid", ()).desc(), "-id")

@@ -14,29 +14,15 @@ from uuid import UUID, uuid4
 
 import psycopg
 from django.db import connection, transaction
+from psycopg import sql
 
 from core.config import config
 from core.db import conninfo
 from django_common import statements
+from journal import schema
 from journal.format import Place
+from journal.registry import TABLES
 
-# In the order in which rebuild puts them back, each by its primary key.
-TABLES = (
-    "tenant",
-    "account_user",
-    "access_key",
-    "audit",
-    "zone",
-    "node",
-    "drive",
-    "bucket",
-    "bucket_document",
-    "segment",
-    "version",
-    "upload",
-    "part",
-    "extent",
-)
 _FETCH = 2000
 # Fewer: one change may have megabytes of extents.
 _CHANGES = 500
@@ -270,11 +256,16 @@ class Snapshot:
     def rows(self) -> Iterator[Sequence[tuple[str, str]]]:
         """Table and row as JSON, a few thousand at a time."""
         for table in TABLES:
+            query = sql.SQL("SELECT {}::text FROM {} t ORDER BY {}").format(
+                schema.encoded_row(table),
+                sql.Identifier(table.name),
+                schema.identifiers(schema.primary_key(self._connection, table.name)),
+            )
             with self._connection.cursor(name="snapshot") as cursor:
                 cursor.itersize = _FETCH
-                cursor.execute(f"SELECT row_to_json(t)::text FROM {table} t ORDER BY id")
+                cursor.execute(query)
                 while rows := cursor.fetchmany(_FETCH):
-                    yield [(table, row[0]) for row in rows]
+                    yield [(table.name, row[0]) for row in rows]
 
     def close(self) -> None:
         self._connection.close()

@@ -17,18 +17,22 @@ from django.apps import apps
 from django.db import ProgrammingError, connection, transaction
 from django.db.backends.utils import CursorWrapper
 
+from journal import registry, triggers
+
 # Any number: whoever installs is alone in doing so.
 _LOCK = 0x0B7EC7
 
 
 def install() -> None:
-    """Make the database's functions those of this version."""
+    """Make the database's functions and journal triggers those of this version."""
     with transaction.atomic(), connection.cursor() as cursor:
         be_alone(cursor)
         # They call one another, whatever the order.
         cursor.execute("SET LOCAL check_function_bodies = off")
         for file in _files():
             cursor.execute(file.read_text())
+        with connection.wrap_database_errors:
+            triggers.install(connection.connection)
         cursor.execute(
             "CREATE OR REPLACE FUNCTION functions_version() RETURNS text LANGUAGE sql IMMUTABLE"
             f" AS $$ SELECT '{_version()}' $$"
@@ -57,4 +61,5 @@ def _files() -> list[Path]:
 
 def _version() -> str:
     """A digest of all that `install` runs."""
-    return sha256(b"\0".join(file.read_bytes() for file in _files())).hexdigest()
+    sources = [file.read_bytes() for file in [*_files(), Path(triggers.__file__)]]
+    return sha256(b"\0".join([*sources, repr(registry.TABLES).encode()])).hexdigest()

@@ -38,6 +38,7 @@ INSTALLED_APPS = [
     "storage_nodes",
     "buckets",
     "objects",
+    "journal",
     "workers",
 ]
 

@@ -19,71 +19,57 @@ import psycopg
 from psycopg import sql
 
 from core.errors import ConfigurationError
+from journal import schema
 from journal.rebuild.history import History
 from journal.rebuild.report import Report
 from journal.rebuild.succession import Came, Went, superseded
+from journal.registry import BY_NAME, KINDS, ROW_KINDS, TABLES, Table
 
 SQL = Path(__file__).parent / "sql"
 Connection = psycopg.Connection[tuple[Any, ...]]
 
-# Table, and the rows it refers to: column and table.
-ROWS: dict[str, tuple[tuple[str, str], ...]] = {
-    "tenant": (),
-    "account_user": (("tenant_id", "tenant"),),
-    "access_key": (("user_id", "account_user"),),
-    "audit": (),
-    "zone": (),
-    "node": (("zone_id", "zone"),),
-    "drive": (("node_id", "node"),),
-    "bucket": (("tenant_id", "tenant"),),
-    "bucket_document": (("bucket_id", "bucket"),),
-    "segment": (),
-}
-OBJECTS = ("version", "upload", "part", "extent")
-EMPTY = (*ROWS, *OBJECTS, "usage", "journal_state")
-OF_KEYS = ("put", "marker", "complete", "delete", "amend", "upload", "part", "abort", "forget")
-OF_SEGMENTS = ("rewrite",)
-OF_ROWS = ("configuration", "place", "segment", "audit")
-KINDS = frozenset(OF_KEYS + OF_SEGMENTS + OF_ROWS)
+# The temporary tables in which judge.sql replays the tables that have no triggers.
+_STAGED = {"version": "made", "upload": "begun", "part": "sent", "extent": "lying"}
 # Numbers the lost seconds may have used are never used again: processes remember revisions.
 MARGIN = 1_000_000
 EPOCH_MARGIN = 1000
 _FLUSH = 256 << 10
 
+_PREPARE = """
+CREATE TEMP TABLE {snap} (payload jsonb NOT NULL) ON COMMIT DROP;
+CREATE FUNCTION {defaults}() RETURNS {table} LANGUAGE sql RETURN ROW({values})::{table}
+"""
+# Inserts the last state of each row, and counts the rows that should be there.
 _ROWS = """
-INSERT INTO {table}
-SELECT r.* FROM (
-    SELECT DISTINCT ON (body ->> 'id') body, operation, place FROM (
+WITH latest AS (
+    SELECT DISTINCT ON ({key}) body, operation, place FROM (
         SELECT payload -> 'body' AS body, 'insert' AS operation,
                coalesce((payload #>> '{{body,revision}}')::bigint, 0) AS place
         FROM {snap}
         UNION ALL
         SELECT payload #> '{{body,row}}', payload #>> '{{body,operation}}',
                coalesce(seq, (payload #>> '{{body,row,revision}}')::bigint)
-        FROM event
-        WHERE kind IN ('configuration', 'place', 'segment', 'audit')
-          AND payload #>> '{{body,table}}' = {name}
+        FROM event WHERE kind = ANY ({kinds}) AND payload #>> '{{body,table}}' = {name}
     ) candidates
-    ORDER BY body ->> 'id', place DESC, (operation = 'delete') DESC
-) latest, jsonb_populate_record(NULL::{table}, latest.body) r
-WHERE latest.operation <> 'delete'{parents}
-ORDER BY place DESC
-ON CONFLICT DO NOTHING
+    ORDER BY {key}, place DESC, (operation = 'delete') DESC
+), placed AS (
+    INSERT INTO {table} ({columns})
+    SELECT {columns} FROM (
+        SELECT r.* FROM latest, jsonb_populate_record({defaults}(), {decode}(latest.body)) r
+        WHERE latest.operation <> 'delete'{parents}
+        ORDER BY latest.place DESC
+    ) newest_first
+    ON CONFLICT DO NOTHING
+)
+SELECT count(*) FROM latest WHERE operation <> 'delete'
 """
-_EXPECTED = """
-SELECT count(*) FROM (
-    SELECT DISTINCT ON (id) id, operation FROM (
-        SELECT payload #>> '{{body,id}}' AS id, 'insert' AS operation,
-               coalesce((payload #>> '{{body,revision}}')::bigint, 0) AS place FROM {snap}
-        UNION ALL
-        SELECT payload #>> '{{body,row,id}}', payload #>> '{{body,operation}}',
-               coalesce(seq, (payload #>> '{{body,row,revision}}')::bigint)
-        FROM event
-        WHERE kind IN ('configuration', 'place', 'segment', 'audit')
-          AND payload #>> '{{body,table}}' = {name}
-    ) candidates
-    ORDER BY id, place DESC, (operation = 'delete') DESC
-) latest WHERE operation <> 'delete'
+_HAS_PARENT = """
+AND ({is_nullable} AND r.{column} IS NULL
+     OR EXISTS (SELECT FROM {parent} p WHERE p.{parent_column} = r.{column}))
+"""
+_UNKNOWN_TABLES = """
+SELECT payload #>> '{body,table}', count(*) FROM event
+WHERE kind = ANY (%s) AND payload #>> '{body,table}' <> ALL (%s) GROUP BY 1
 """
 _STORY = """
 SELECT bucket_id, key, seq, id, is_null, last_modified, superseded_at, known, went
@@ -97,7 +83,7 @@ FROM moved WHERE lying.segment_id = moved.segment_id AND lying."offset" = moved.
 
 def refuse_unless_empty(connection: Connection) -> None:
     """A rebuild never mixes with what is there."""
-    for table in EMPTY:
+    for table in (*BY_NAME, "usage", "journal_state"):
         if _one(
             connection, sql.SQL("SELECT EXISTS (SELECT FROM {})").format(sql.Identifier(table))
         ):
@@ -110,27 +96,64 @@ def refuse_unless_empty(connection: Connection) -> None:
 def fill(connection: Connection, history: History, report: Report) -> None:
     """All tables but what only drives can tell."""
     _run(connection, "stage.sql")
+    for name in BY_NAME:
+        _prepare(connection, name)
+        _triggers(connection, name, "DISABLE")
     _stage(connection, history, report)
-    for table in (*ROWS, *OBJECTS):
-        _triggers(connection, table, "DISABLE")
-    for table in ROWS:
-        _place_rows(connection, table, report)
+    for table in TABLES:
+        if table.kind is not None:
+            _place_rows(connection, table, report)
+        elif table.name == "version":
+            _place_objects(connection, report)
+    connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
+    for name in BY_NAME:
+        _triggers(connection, name, "ENABLE")
+    _set_sequences(connection, history)
+
+
+def _names(table: str) -> dict[str, sql.Identifier]:
+    return {
+        "table": sql.Identifier(table),
+        "snap": sql.Identifier(f"snap_{table}"),
+        "defaults": sql.Identifier("pg_temp", f"{table}_defaults"),
+    }
+
+
+def _prepare(connection: Connection, table: str) -> None:
+    """Create `snap_TABLE`, and `TABLE_defaults()` for the columns that an older entry lacks."""
+    values = ", ".join(column.default or "NULL" for column in schema.columns(connection, table))
+    connection.execute(sql.SQL(_PREPARE).format(values=sql.SQL(values), **_names(table)))
+
+
+def _columns(connection: Connection, table: str, without: tuple[str, ...] = ()) -> sql.Composed:
+    return schema.identifiers(
+        column.name
+        for column in schema.columns(connection, table)
+        if not column.is_generated and column.name not in without
+    )
+
+
+def _place_objects(connection: Connection, report: Report) -> None:
+    """Versions, uploads, parts and extents, which are replayed together."""
     _run(connection, "judge.sql")
     _tell_stories(connection)
     while connection.execute(_MOVE).rowcount:
         pass
-    _run(connection, "place.sql")
-    for table, staged in zip(OBJECTS, ("made", "begun", "sent", "lying"), strict=True):
+    connection.execute(
+        sql.SQL((SQL / "place.sql").read_text()).format(
+            version=_columns(connection, "version", without=("is_latest", "superseded_at")),
+            upload=_columns(connection, "upload"),
+            part=_columns(connection, "part"),
+            extent=_columns(connection, "extent", without=("id",)),
+        )
+    )
+    for table, staged in _STAGED.items():
         _count(connection, report, table, _one(connection, _counting(staged)))
-    connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
-    for table in (*ROWS, *OBJECTS):
-        _triggers(connection, table, "ENABLE")
-    _set_sequences(connection, history)
 
 
 def _stage(connection: Connection, history: History, report: Report) -> None:
     for table, rows in groupby(history.snapshot_rows(), key=itemgetter(0)):
-        if table not in ROWS and table not in OBJECTS:
+        if table not in BY_NAME:
             report.unknown_kinds[table] = sum(1 for _ in rows)
             continue
         _copy(connection, f"COPY snap_{table} (payload)", (_escaped(row) for _, row in rows))
@@ -143,6 +166,8 @@ def _stage(connection: Connection, history: History, report: Report) -> None:
         report.changes += number
         if kind not in KINDS:
             report.unknown_kinds[kind] = number
+    for table, number in connection.execute(_UNKNOWN_TABLES, [list(ROW_KINDS), list(BY_NAME)]):
+        report.unknown_kinds[table] = report.unknown_kinds.get(table, 0) + number
     last = connection.execute(
         "SELECT payload ->> 'at' FROM event ORDER BY xid DESC, id DESC LIMIT 1"
     )
@@ -170,22 +195,27 @@ def _escaped(payload: bytes) -> bytes:
     return payload.replace(b"\\", b"\\\\")
 
 
-def _place_rows(connection: Connection, table: str, report: Report) -> None:
+def _place_rows(connection: Connection, table: Table, report: Report) -> None:
     parents = sql.SQL("").join(
-        sql.SQL(" AND EXISTS (SELECT FROM {} p WHERE p.id = r.{})").format(
-            sql.Identifier(parent), sql.Identifier(column)
+        sql.SQL(_HAS_PARENT).format(
+            is_nullable=reference.is_nullable,
+            column=sql.Identifier(reference.column),
+            parent=sql.Identifier(reference.parent),
+            parent_column=sql.Identifier(reference.parent_column),
         )
-        for column, parent in ROWS[table]
+        for reference in schema.foreign_keys(connection, table.name)
     )
-    parts = {
-        "table": sql.Identifier(table),
-        "snap": sql.Identifier(f"snap_{table}"),
-        "name": sql.Literal(table),
-        "parents": parents,
-    }
-    expected = _one(connection, sql.SQL(_EXPECTED).format(**parts))
-    connection.execute(sql.SQL(_ROWS).format(**parts))
-    _count(connection, report, table, expected)
+    key = schema.primary_key(connection, table.name)
+    statement = sql.SQL(_ROWS).format(
+        name=table.name,
+        kinds=list(ROW_KINDS),
+        key=sql.SQL(", ").join(sql.SQL("body ->> {}").format(column) for column in key),
+        columns=_columns(connection, table.name),
+        decode=sql.SQL(f"journal_decode_{table.codec}" if table.codec else ""),
+        parents=parents,
+        **_names(table.name),
+    )
+    _count(connection, report, table.name, _one(connection, statement))
 
 
 def _count(connection: Connection, report: Report, table: str, expected: int) -> None:
@@ -217,9 +247,9 @@ def _set_sequences(connection: Connection, history: History) -> None:
     """Above everything that was ever seen, with room for what was not."""
     about = history.about
     tops = {
-        "version_seq": "SELECT max(seq) FROM event WHERE kind NOT IN ('place', 'segment', 'audit')",
+        "version_seq": "SELECT max(seq) FROM event WHERE payload ->> 'key' IS NOT NULL",
         "revision_seq": "SELECT max(coalesce(seq, (payload #>> '{body,row,revision}')::bigint))"
-        " FROM event WHERE kind IN ('configuration', 'place', 'segment', 'audit')",
+        " FROM event WHERE payload -> 'body' ? 'table'",
         "change_id_seq": "SELECT max(id) FROM event",
     }
     for name, question in tops.items():
@@ -227,13 +257,14 @@ def _set_sequences(connection: Connection, history: History) -> None:
         connection.execute("SELECT setval(%s, %s)", (name, seen + MARGIN))
     epochs = _one(connection, "SELECT max(epoch) FROM segment") or 1
     raise_epochs(connection, max(int(str(about["layout_epoch_seq"])), epochs))
-    for table in ("audit", "zone", "drive", "bucket_document"):
-        connection.execute(
-            sql.SQL(
-                "SELECT setval(pg_get_serial_sequence({name}, 'id'), max(id)) FROM {table}"
-                " HAVING max(id) IS NOT NULL"
-            ).format(name=sql.Literal(table), table=sql.Identifier(table))
-        )
+    for table in BY_NAME:
+        for column in schema.columns(connection, table):
+            if column.sequence:
+                connection.execute(
+                    sql.SQL("SELECT setval({}, max({})) FROM {}").format(
+                        column.sequence, sql.Identifier(column.name), sql.Identifier(table)
+                    )
+                )
 
 
 def raise_epochs(connection: Connection, seen: int) -> None:

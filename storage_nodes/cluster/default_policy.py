@@ -5,7 +5,6 @@ from __future__ import annotations
 from core.config import config
 from storage_nodes.models import DefaultPolicy
 from tenants import audit
-from tenants.models import Audit
 
 # By number of drives. Nine or more fit the setting's own default.
 _POLICIES = {
@@ -35,11 +34,3 @@ def choose(drive_count: int, *, actor: str) -> None:
     if name := _POLICIES.get(drive_count):
         DefaultPolicy.objects.update_or_create(pk=1, defaults={"policy": name})
         audit.record(actor, _ACTION, _SUBJECT, policy=name, drives=drive_count)
-
-
-def restore() -> None:
-    """Recover the choice in a rebuilt database: the journal carries its audit entry."""
-    if DefaultPolicy.objects.exists():
-        return
-    if entry := Audit.objects.filter(subject=_SUBJECT, action=_ACTION).order_by("id").last():
-        DefaultPolicy.objects.get_or_create(pk=1, defaults={"policy": entry.detail["policy"]})

@@ -8,21 +8,15 @@ from typing import Any
 
 import psycopg
 
+from journal.registry import BY_NAME
+
 # What is observed, estimated or made up anew; everything else comes back as it was.
-NOT_COMPARED = {
-    "node": {"state", "last_seen", "host"},
-    "drive": {
-        *("state", "reason", "size_bytes", "free_bytes", "device", "gone_since", "last_seen"),
-        "path",
-    },
-    "segment": {"lease_until", "changed", "sealed_at"},
+NOT_COMPARED = {name: set(table.ignore) for name, table in BY_NAME.items()} | {
+    "drive": {*BY_NAME["drive"].ignore, "state", "path"},
     "extent": {"id"},
     "usage": {"folded_at"},
 }
-TABLES = (
-    *("tenant", "account_user", "access_key", "audit", "zone", "node", "drive", "bucket"),
-    *("bucket_document", "segment", "version", "upload", "part", "extent", "usage"),
-)
+TABLES = (*BY_NAME, "usage")
 
 
 def rows(url: str, tables: Iterable[str] = TABLES) -> dict[str, list[dict[str, Any]]]:

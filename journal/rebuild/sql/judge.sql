@@ -7,10 +7,10 @@ ANALYZE event;
 CREATE TEMP TABLE made (LIKE version) ON COMMIT DROP;
 ALTER TABLE made ADD known boolean NOT NULL DEFAULT false;
 INSERT INTO made
-SELECT r.*, true FROM snap_version s, jsonb_populate_record(NULL::version, s.payload -> 'body') r;
+SELECT r.*, true FROM snap_version s, jsonb_populate_record(pg_temp.version_defaults(), s.payload -> 'body') r;
 INSERT INTO made
 SELECT r.*, false
-FROM event e, jsonb_populate_record(NULL::version, CASE WHEN e.kind = 'marker' THEN
+FROM event e, jsonb_populate_record(pg_temp.version_defaults(), CASE WHEN e.kind = 'marker' THEN
     '{"size": 0, "etag": "", "headers": {}, "metadata": {}, "tags": {}, "storage_class": "STANDARD",
       "storage_policy": "", "lock_hold": false}'::jsonb ELSE '{}' END
     || (e.payload -> 'body') || jsonb_build_object(
@@ -54,24 +54,18 @@ WITH amended AS (
     FROM event e, jsonb_each(e.payload #> '{body,set}') s
     WHERE e.kind = 'amend' AND NOT (s.key = 'lock_hold' AND s.value = 'null')
     GROUP BY 1
+), replaced AS (
+    DELETE FROM made m USING amended a WHERE m.id = a.id RETURNING m AS previous, a.wanted
 )
-UPDATE made SET
-    tags = coalesce(wanted -> 'tags', tags),
-    acl = CASE WHEN wanted ? 'acl' THEN wanted ->> 'acl' ELSE acl END,
-    lock_mode = CASE WHEN wanted ? 'lock_mode' THEN wanted ->> 'lock_mode' ELSE lock_mode END,
-    lock_until = CASE WHEN wanted ? 'lock_until' THEN (wanted ->> 'lock_until')::timestamptz
-                 ELSE lock_until END,
-    lock_hold = coalesce((wanted ->> 'lock_hold')::boolean, lock_hold),
-    replication = CASE WHEN wanted ? 'replication' THEN wanted ->> 'replication' ELSE replication END
-FROM amended WHERE made.id = amended.id;
+INSERT INTO made SELECT r.* FROM replaced, jsonb_populate_record(replaced.previous, replaced.wanted) r;
 
 -- Uploads: begun, perhaps completed, not aborted.
 CREATE TEMP TABLE begun (LIKE upload) ON COMMIT DROP;
 INSERT INTO begun
-SELECT r.* FROM snap_upload s, jsonb_populate_record(NULL::upload, s.payload -> 'body') r;
+SELECT r.* FROM snap_upload s, jsonb_populate_record(pg_temp.upload_defaults(), s.payload -> 'body') r;
 INSERT INTO begun
 SELECT r.* FROM event e, jsonb_populate_record(
-    NULL::upload, (e.payload -> 'body') || '{"state": "open"}') r
+    pg_temp.upload_defaults(), (e.payload -> 'body') || '{"state": "open"}') r
 WHERE e.kind = 'upload';
 DELETE FROM begun USING event e
 WHERE e.kind = 'abort' AND begun.id = (e.payload #>> '{body,upload_id}')::uuid;
@@ -95,10 +89,10 @@ DELETE FROM begun WHERE bucket_id IN (
 -- Parts of open uploads; the last to finish under its number stays.
 CREATE TEMP TABLE sent (LIKE part) ON COMMIT DROP;
 INSERT INTO sent
-SELECT r.* FROM snap_part s, jsonb_populate_record(NULL::part, s.payload -> 'body') r;
+SELECT r.* FROM snap_part s, jsonb_populate_record(pg_temp.part_defaults(), s.payload -> 'body') r;
 INSERT INTO sent
 SELECT r.* FROM event e, jsonb_populate_record(
-    NULL::part, (e.payload -> 'body') || jsonb_build_object('seq', e.seq)) r
+    pg_temp.part_defaults(), (e.payload -> 'body') || jsonb_build_object('seq', e.seq)) r
 WHERE e.kind = 'part';
 DELETE FROM sent USING sent newer
 WHERE sent.upload_id = newer.upload_id AND sent.number = newer.number AND sent.seq < newer.seq;
@@ -106,10 +100,10 @@ DELETE FROM sent WHERE NOT EXISTS (
     SELECT FROM begun b WHERE b.id = sent.upload_id AND b.state = 'open');
 
 -- Extents of what is left.
-CREATE TEMP TABLE lying (LIKE extent) ON COMMIT DROP;
+CREATE TEMP TABLE lying (LIKE extent INCLUDING DEFAULTS) ON COMMIT DROP;
 ALTER TABLE lying ALTER id DROP NOT NULL;
 INSERT INTO lying
-SELECT r.* FROM snap_extent s, jsonb_populate_record(NULL::extent, s.payload -> 'body') r
+SELECT r.* FROM snap_extent s, jsonb_populate_record(pg_temp.extent_defaults(), s.payload -> 'body') r
 WHERE EXISTS (SELECT FROM made m WHERE m.id = r.version_id)
    OR EXISTS (SELECT FROM sent p WHERE p.id = r.part_id);
 INSERT INTO lying (version_id, part_id, position, segment_id, "offset", record_size, skip, length)

@@ -67,7 +67,6 @@ class Command(BaseCommand):
         home = Home(current.home)
         paths = validate_drives(current.home, options["drives"])
         _migrate()
-        default_policy.restore()
         _prepare_today()
         keyring().prepare()
         credentials.make_secret_key(current)

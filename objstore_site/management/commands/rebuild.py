@@ -26,7 +26,6 @@ from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
-from storage_nodes.cluster import default_policy
 from storage_nodes.node.identity import IDENTITY
 
 
@@ -67,7 +66,6 @@ class Command(BaseCommand):
                 accept_gaps=options["accept_gaps"],
                 without_keys=options["without_keys"],
             )
-            default_policy.restore()
         except StoreError as why:
             raise CommandError(why.message) from None
         except Complaint as why:

@@ -14,8 +14,6 @@ from django.urls import reverse
 
 from core.names import new_id
 from django_common.admin_lists import LongList
-from jobs.admin import KINDS
-from journal.rebuild import tables
 from storage_nodes.models import Segment
 
 pytestmark = pytest.mark.django_db
@@ -89,7 +87,3 @@ def test_a_segment_is_found_by_its_id(operator: Client) -> None:
     found = operator.get("/admin/storage_nodes/segment/", {"q": str(one.pk)}).context["cl"]
 
     assert list(found.result_list) == [one]
-
-
-def test_the_filter_knows_every_kind_of_change() -> None:
-    assert set(KINDS) == tables.KINDS

@@ -296,5 +296,9 @@ def test_the_journal_an_earlier_version_wrote_is_rebuilt(
         report = rebuild(url, [drive])
         found = rows(url)
 
-    assert found == json.loads((GOLDEN / journal / "rows.json").read_text())
+    for table, expected in json.loads((GOLDEN / journal / "rows.json").read_text()).items():
+        # Columns that were added since are not compared.
+        assert len(found[table]) == len(expected), table
+        for row in expected:
+            assert any(row.items() <= other.items() for other in found[table]), (table, row)
     assert report.unknown_kinds == {}

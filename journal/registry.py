@@ -1,0 +1,96 @@
+"""Which tables the journal carries. Triggers, snapshots and rebuild all derive from this list.
+
+Columns, defaults and keys come from the database's catalog, so a new column needs no entry here.
+A new NOT NULL column needs a `db_default`, which rows from older journals then get.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+# Kinds of change that the commit functions in `objects/sql` write.
+OBJECT_KINDS = ("put", "marker", "complete", "delete", "amend", "upload", "part", "abort")
+MAINTENANCE_KINDS = ("forget", "rewrite")
+# Kinds of change that triggers write; each holds one whole row.
+ROW_KINDS = ("configuration", "place", "segment", "audit")
+KINDS = OBJECT_KINDS + MAINTENANCE_KINDS + ROW_KINDS
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A journaled table. If it has a `revision` column, every journaled write raises that."""
+
+    name: str
+    # One of ROW_KINDS, or None if the commit functions journal the table instead of triggers.
+    kind: str | None = "configuration"
+    # An update of these columns alone is not journaled.
+    ignore: tuple[str, ...] = ()
+    # Journaled, but hidden from the admin and from consumers of the change feed.
+    secret: tuple[str, ...] = ()
+    # Rows pass through the SQL functions `journal_encode_CODEC` and `journal_decode_CODEC`.
+    codec: str | None = None
+
+
+# In the order of rebuilding: a table comes after those that it refers to.
+TABLES = (
+    Table("auth_user", secret=("password",)),
+    Table("auth_group"),
+    Table("auth_user_groups"),
+    Table("auth_user_user_permissions", codec="permission"),
+    Table("auth_group_permissions", codec="permission"),
+    Table("tenant"),
+    Table("account_user"),
+    Table("access_key", secret=("secret",)),
+    Table("audit", "audit"),
+    Table("default_policy"),
+    Table("zone", "place"),
+    Table("node", "place", ignore=("host", "state", "last_seen")),
+    Table(
+        "drive",
+        "place",
+        ignore=("reason", "size_bytes", "free_bytes", "device", "gone_since", "last_seen"),
+    ),
+    Table("bucket"),
+    Table("bucket_document"),
+    Table("segment", "segment", ignore=("lease_until", "changed", "sealed_at")),
+    Table("version", None),
+    Table("upload", None),
+    Table("part", None),
+    Table("extent", None),
+)
+
+# Every other table, and why a rebuilt store does not need its rows.
+EXEMPT = {
+    "auth_permission": "Created by migrate; grants are journaled by permission name.",
+    "axes_accessattempt": "Failed log-ins expire within minutes.",
+    "axes_accessattemptexpiration": "Failed log-ins expire within minutes.",
+    "axes_accessfailurelog": "Not used.",
+    "axes_accesslog": "Not used.",
+    "change": "The source of the journal.",
+    "django_admin_log": "The audit table records the same actions.",
+    "django_content_type": "Created by migrate.",
+    "django_migrations": "Created by migrate.",
+    "django_session": "Users log in again.",
+    "job": "Rebuild and the scheduled jobs queue outstanding work again.",
+    "job_done": "History only.",
+    "job_family": "A rebuilt store runs every job type unpaused, at its default rate.",
+    "journal_state": "A rebuilt database starts a new lineage.",
+    "listing_position": "Without a row, a listing falls back on the time in the marker's id.",
+    "retired_layout": "Garbage collection finds unreferenced shards on the drives.",
+    "segment_shard": "Rebuild finds missing shards on the drives.",
+    "upload_found_stale": "The next sweep finds stale uploads again.",
+    "usage": "Recomputed from the versions.",
+    "usage_delta": "Recomputed from the versions.",
+}
+
+BY_NAME = {table.name: table for table in TABLES}
+
+
+def without_secrets(kind: str, body: dict[str, Any]) -> dict[str, Any]:
+    """The body of a change as it may be shown."""
+    table = BY_NAME.get(body.get("table", "")) if kind in ROW_KINDS else None
+    if table is None:
+        return body
+    row = {name: value for name, value in body["row"].items() if name not in table.secret}
+    return body | {"row": row}

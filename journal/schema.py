@@ -1,0 +1,75 @@
+"""What PostgreSQL's catalog says about a journaled table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from psycopg import sql
+
+from core.db.conninfo import Connection
+from journal.registry import Table
+
+_COLUMNS = """
+SELECT a.attname, CASE WHEN a.attgenerated = '' THEN pg_get_expr(d.adbin, d.adrelid) END,
+       a.attgenerated <> '', coalesce(a.attnum = ANY (k.conkey), false),
+       pg_get_serial_sequence(a.attrelid::regclass::text, a.attname)
+FROM pg_attribute a
+LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+LEFT JOIN pg_constraint k ON k.conrelid = a.attrelid AND k.contype = 'p'
+WHERE a.attrelid = %s::regclass AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum
+"""
+_FOREIGN_KEYS = """
+SELECT own.attname, NOT own.attnotnull, parent.relname, other.attname
+FROM pg_constraint k
+JOIN pg_class parent ON parent.oid = k.confrelid
+JOIN pg_attribute own ON own.attrelid = k.conrelid AND own.attnum = k.conkey[1]
+JOIN pg_attribute other ON other.attrelid = k.confrelid AND other.attnum = k.confkey[1]
+WHERE k.conrelid = %s::regclass AND k.contype = 'f' AND k.confrelid <> k.conrelid
+"""
+
+
+class Column(NamedTuple):
+    """One column; `default` is an SQL expression."""
+
+    name: str
+    default: str | None
+    is_generated: bool
+    is_key: bool
+    sequence: str | None
+
+
+class ForeignKey(NamedTuple):
+    """A reference to another table."""
+
+    column: str
+    is_nullable: bool
+    parent: str
+    parent_column: str
+
+
+def columns(connection: Connection, table: str) -> list[Column]:
+    """In the order of the table's row type."""
+    return [Column(*row) for row in connection.execute(_COLUMNS, [table])]
+
+
+def primary_key(connection: Connection, table: str) -> list[str]:
+    """The names of the key's columns."""
+    return [column.name for column in columns(connection, table) if column.is_key]
+
+
+def foreign_keys(connection: Connection, table: str) -> list[ForeignKey]:
+    """References of a table to itself are left out."""
+    return [ForeignKey(*row) for row in connection.execute(_FOREIGN_KEYS, [table])]
+
+
+def identifiers(names: Iterable[str]) -> sql.Composed:
+    """A quoted column list."""
+    return sql.SQL(", ").join(map(sql.Identifier, names))
+
+
+def encoded_row(table: Table) -> sql.SQL:
+    """An expression for the row aliased `t`, as the journal stores it."""
+    if table.codec:
+        return sql.SQL(f"journal_encode_{table.codec}(to_jsonb(t))")
+    return sql.SQL("row_to_json(t)")

@@ -1,0 +1,68 @@
+"""Installs the triggers that the registry asks for. Every `manage.py migrate` calls it.
+
+The triggers compare whole rows, so they cover new columns and never block a column's migration.
+"""
+
+from __future__ import annotations
+
+from psycopg import sql
+
+from core.db.conninfo import Connection
+from journal import schema
+from journal.registry import TABLES, Table
+
+_JOURNAL = """
+CREATE OR REPLACE TRIGGER journal AFTER INSERT OR DELETE ON {table}
+    FOR EACH ROW EXECUTE FUNCTION journal_change({kind}, {codec});
+CREATE OR REPLACE TRIGGER journal_update AFTER UPDATE ON {table}
+    FOR EACH ROW WHEN ({changed}) EXECUTE FUNCTION journal_change({kind}, {codec});
+"""
+# An update that changes nothing raises the revision too: that is how a row is touched.
+_REVISION = """
+CREATE OR REPLACE TRIGGER revision BEFORE INSERT ON {table}
+    FOR EACH ROW EXECUTE FUNCTION raise_revision();
+CREATE OR REPLACE TRIGGER revision_update BEFORE UPDATE ON {table}
+    FOR EACH ROW WHEN ({changed} OR to_jsonb(OLD) = to_jsonb(NEW))
+    EXECUTE FUNCTION raise_revision();
+"""
+_CHANGED = "to_jsonb(OLD) - {0}::text[] <> to_jsonb(NEW) - {0}::text[]"
+_INSTALLED = """
+SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger
+WHERE tgrelid = %s::regclass AND tgname = 'journal'
+"""
+_EXISTING_ROWS = """
+INSERT INTO change (kind, seq, body)
+SELECT {kind}, nextval('revision_seq'),
+       jsonb_build_object('table', {name}, 'operation', 'insert', 'row', {row})
+FROM {table} t
+"""
+
+
+def install(connection: Connection) -> None:
+    """Call it in a transaction. Tables whose triggers are current are not locked."""
+    for table in TABLES:
+        if table.kind is not None:
+            _install(connection, table)
+
+
+def _install(connection: Connection, table: Table) -> None:
+    names = [column.name for column in schema.columns(connection, table.name)]
+    parts = {
+        "table": sql.Identifier(table.name),
+        "name": table.name,
+        "kind": table.kind,
+        "codec": table.codec or "",
+        "changed": sql.SQL(_CHANGED).format(list(table.ignore)),
+        "row": schema.encoded_row(table),
+    }
+    template = _JOURNAL + _REVISION if "revision" in names else _JOURNAL
+    definition = sql.SQL(template).format(**parts).as_string(connection)
+    installed = connection.execute(_INSTALLED, [table.name]).fetchone()
+    if installed == (definition,):
+        return
+    connection.execute(definition)
+    connection.execute(
+        sql.SQL("COMMENT ON TRIGGER journal ON {} IS {}").format(parts["table"], definition)
+    )
+    if installed is None:
+        connection.execute(sql.SQL(_EXISTING_ROWS).format(**parts))

@@ -1,0 +1,107 @@
+"""One registry line journals a table, whatever columns it has or gains."""
+
+import psycopg
+import pytest
+from django.contrib.auth.models import Group, Permission, User
+from django.db import connection
+
+from django_common import statements
+from jobs.models import Change
+from journal import queries, registry, schema, triggers
+from journal.rebuild import tables
+from objstore_site import functions
+from storage_nodes.cluster import default_policy
+from tests.support import session
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import take_snapshot
+from tests.support.tables import rows
+
+
+def test_every_table_is_journaled_or_exempt(db):
+    found = set(connection.introspection.table_names()) | set(
+        connection.introspection.django_table_names()
+    )
+    assert found - set(registry.BY_NAME) == set(registry.EXEMPT), "see journal/registry.py"
+    assert all(registry.EXEMPT.values())
+
+
+def test_entries_match_the_schema_and_follow_their_parents(db):
+    earlier = {"auth_permission"}
+    for table in registry.TABLES:
+        columns = schema.columns(connection.connection, table.name)
+        parents = {key.parent for key in schema.foreign_keys(connection.connection, table.name)}
+        assert {*table.ignore, *table.secret} <= {column.name for column in columns}, table
+        assert any(column.is_key for column in columns), table
+        assert table.kind in (*registry.ROW_KINDS, None), table
+        assert parents <= earlier, table
+        earlier.add(table.name)
+
+
+@pytest.mark.parametrize("save", [copy_changes, take_snapshot])
+def test_console_users_keep_their_permissions_under_other_ids(source, save):
+    user = User.objects.create(username="auditor", password="hash")
+    group = Group.objects.create(name="auditors")
+    user.groups.add(group)
+    group.permissions.add(Permission.objects.get(codename="view_audit"))
+    user.user_permissions.set(Permission.objects.filter(codename__in=["view_job", "add_job"]))
+    user.user_permissions.remove(Permission.objects.get(codename="add_job"))
+    default_policy.choose(4, actor="test")
+    save()
+    with psycopg.connect(source.target) as target:
+        target.execute("UPDATE auth_permission SET id = id + 5000")
+
+    source.rebuild()
+
+    with session.pointed_at(source.target):
+        restored = User.objects.get(password="hash")
+        assert restored.get_all_permissions() == {"tenants.view_audit", "jobs.view_job"}
+        assert User.objects.create(username="next").pk > user.pk
+        assert default_policy.current() == "ec-2-2"
+
+
+def test_a_new_table_is_journaled_with_its_old_rows_and_later_columns(source, monkeypatch):
+    def migrate(statement):
+        for url in (source.url, source.target):
+            with psycopg.connect(url) as database:
+                database.execute(statement)
+
+    migrate("CREATE TABLE note (name text PRIMARY KEY, zone_id int REFERENCES zone)")
+    statements.changed("INSERT INTO note VALUES ('old', NULL), ('edited', 1), ('deleted', 1)")
+    note = registry.Table("note")
+    monkeypatch.setitem(registry.BY_NAME, "note", note)
+    for module in (queries, tables, triggers):
+        monkeypatch.setattr(module, "TABLES", (*registry.TABLES, note))
+    functions.install()
+    migrate("ALTER TABLE note ADD stars int NOT NULL DEFAULT 3")
+    statements.changed("UPDATE note SET stars = 5 WHERE name = 'edited'")
+    statements.changed("DELETE FROM note WHERE name = 'deleted'")
+    copy_changes()
+
+    source.rebuild()
+
+    assert rows(source.target, ["note"])["note"] == [
+        {"name": "edited", "zone_id": 1, "stars": 5},
+        {"name": "old", "zone_id": None, "stars": 3},
+    ]
+
+
+def test_rows_of_an_older_journal_get_column_defaults(source):
+    source.story(1, "", "Enabled", "Suspended")
+    with psycopg.connect(source.target) as target:
+        for name in registry.BY_NAME:
+            target.execute(
+                f"ALTER TABLE {name} ADD added text NOT NULL DEFAULT '100%',"
+                " ADD drawn uuid NOT NULL UNIQUE DEFAULT gen_random_uuid()"
+            )
+
+    assert source.rebuild().not_placed == {}
+
+    restored = rows(source.target, registry.BY_NAME)
+    assert {row["added"] for table in restored.values() for row in table} == {"100%"}
+
+
+def test_the_admin_hides_journaled_password_hashes(operator):
+    User.objects.create(username="auditor", password="the-hash")
+    page = operator.get(f"/admin/jobs/change/{Change.objects.first().pk}/change/").text
+    assert "auditor" in page
+    assert "the-hash" not in page
