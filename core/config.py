@@ -163,6 +163,7 @@ class Jobs:
     save_every_s: float = setting("5", "How often a running job saves its progress.", kind=text.positive_number)
     drive_timeout_s: float = setting("30", "How long background work waits for one read, write or flush of a drive on the same host.", kind=text.positive_number)
     keep_days: int = setting("7", "Days finished jobs are kept.", kind=text.days)
+    feed_keep_days: int = setting("7", "Days that changes are kept for a lagging consumer of the change feed before it must resync.", kind=text.positive)
     grace_s: float = setting("60", "How long replaced copies stay readable.", kind=text.number)
     compact_below: float = setting("0.6", "A coded segment of which less than this part is still in use is written anew.", kind=text.fraction)
     compact_after_s: float = setting("600", "Segments that changed less than this ago are not written anew for room.", kind=text.number)

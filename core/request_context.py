@@ -32,3 +32,10 @@ def acting_as(context: RequestContext) -> Iterator[RequestContext]:
         yield context
     finally:
         current.reset(token)
+
+
+def current_fields() -> tuple[str, ...] | None:
+    """The current context as `change.context` stores it: its fields, in order."""
+    if (now := current.get()) is None:
+        return None
+    return now.operation, now.principal, now.request_id, now.source_address, now.origin

@@ -20,6 +20,8 @@ from django.db import OperationalError, ProgrammingError
 from psycopg.errors import UndefinedFunction, UndefinedTable
 
 from core.errors import StoreError
+from core.names import new_id
+from core.request_context import RequestContext, acting_as
 
 # Whom the audit trail names for what a command does.
 ACTOR = "command line"
@@ -52,8 +54,10 @@ class NounCommand(BaseCommand):
         self.verbs()
 
     def handle(self, *args: Any, **options: Any) -> None:
+        noun = type(self).__module__.rpartition(".")[2]
         try:
-            answer = options["does"](options)
+            with acting_as(command_context(f"{noun} {options['verb']}")):
+                answer = options["does"](options)
         except StoreError as why:
             raise CommandError(why.message) from None
         except UnicodeEncodeError:
@@ -65,6 +69,11 @@ class NounCommand(BaseCommand):
                 raise
             raise CommandError("The database is not prepared: manage.py migrate.") from None
         self.stdout.write(to_json(answer) if options["json"] else to_text(answer))
+
+
+def command_context(operation: str) -> RequestContext:
+    """What the changes made by one run of a command are attributed to."""
+    return RequestContext(operation, request_id=new_id().hex, origin="command")
 
 
 def number(least: float, most: float, of: Callable[[str], float] = float) -> Callable[[str], float]:

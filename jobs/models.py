@@ -139,6 +139,9 @@ class Change(models.Model):
     key = models.TextField(null=True)
     seq = models.BigIntegerField(null=True)
     body = models.JSONField()
+    context = models.JSONField(
+        null=True, help_text="Operation, principal, request id, source address and origin."
+    )
 
     class Meta:
         managed = False
@@ -147,3 +150,31 @@ class Change(models.Model):
 
     def __str__(self) -> str:
         return f"{self.kind} {self.id}"
+
+
+class FeedCursor(models.Model):
+    """The last change that a consumer has acknowledged. Written by `journal.feed`."""
+
+    ACTIVE = "active"
+    RESYNCING = "resyncing"
+    EXPIRED = "expired"
+
+    name = models.TextField(primary_key=True)
+    state = models.TextField()
+    reason = models.TextField(blank=True, default="")
+    # Replaced on expiry and resync, so that batches read before cannot be acknowledged.
+    generation = models.UUIDField()
+    xid = models.BigIntegerField()
+    change_id = models.BigIntegerField()
+    updated = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "feed_cursor"
+        constraints = [
+            models.CheckConstraint(
+                condition=Q(state__in=("active", "resyncing", "expired")), name="feed_cursor_state"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return self.name

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 
-from django.contrib import admin
+from django.contrib import admin, messages
+from django.db.models import QuerySet
 from django.db.models.expressions import RawSQL
+from django.http import HttpRequest
 
+from django_common.admin_base import ReadOnlyAdmin, actor
 from django_common.admin_lists import KnownValues, LongList
-from jobs.models import Change
-from journal import registry
+from jobs.models import Change, FeedCursor
+from journal import feed, registry
 
 
 class KindFilter(KnownValues):
@@ -34,3 +37,24 @@ class ChangeAdmin(LongList):
     def details(self, change: Change) -> str:
         """The body, without password hashes and other secrets."""
         return json.dumps(registry.without_secrets(change.kind, change.body), ensure_ascii=False)
+
+
+@admin.register(FeedCursor)
+class FeedCursorAdmin(ReadOnlyAdmin):
+    """Consumers of the change feed."""
+
+    list_display = ("name", "state", "reason", "updated")
+    list_filter = ("state",)
+    search_fields = ("name",)
+    ordering = ("name",)
+    actions = ("resync",)
+
+    def has_operate_permission(self, request: HttpRequest) -> bool:
+        """Cursors cannot be edited, so the change permission stands for the action."""
+        return request.user.has_perm("jobs.change_feedcursor")
+
+    @admin.action(description="Request a resync", permissions=["operate"])
+    def resync(self, request: HttpRequest, chosen: QuerySet[FeedCursor]) -> None:
+        for cursor in chosen:
+            feed.request_resync(cursor.name, actor(request))
+        messages.info(request, "The selected consumers will resync.")

@@ -19,9 +19,9 @@ from psycopg import sql
 from core.config import config
 from core.db import conninfo
 from django_common import statements
-from journal import schema
+from journal import feed, schema
 from journal.format import Place
-from journal.registry import TABLES
+from journal.registry import BY_NAME, TABLES
 
 _FETCH = 2000
 # Fewer: one change may have megabytes of extents.
@@ -32,11 +32,12 @@ _STRAYS = 10_000
 PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
 
 STATE = """
-SELECT lineage, origin, origin = journal_origin(), number, xid::text, id, snapshot,
+SELECT lineage, origin, origin = journal_origin(), number, xid::text, s.id, snapshot,
        previous_snapshot, snapshot_bytes, segments, bytes,
        coalesce(snapshot_at NOT BETWEEN now() - interval '1 day' AND now(), true),
-       coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true)
-FROM journal_state
+       coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true),
+       schema.id, snapshot_schema IS DISTINCT FROM snapshot || '/' || schema.id
+FROM journal_state s, (SELECT md5(%(tables)s || max(id)) AS id FROM django_migrations) schema
 """
 # Its snapshot is still to come and will hold all that has ended by now.
 BEGIN = """
@@ -63,15 +64,15 @@ WITH stop AS (
     SELECT coalesce(
         (SELECT xid FROM change
           WHERE (xid, id) > (%(xid)s::text::xid8, %(id)s)
-            AND xid < pg_snapshot_xmin(pg_current_snapshot())
+            AND xid < %(horizon)s::text::xid8
           ORDER BY xid, id OFFSET %(most)s - 1 LIMIT 1),
-        pg_snapshot_xmin(pg_current_snapshot())) AS xid
+        %(horizon)s::text::xid8) AS xid
 )
 SELECT xid::text::bigint, id, json_build_object(
     'kind', kind, 'at', at, 'bucket', bucket_id, 'key', key, 'seq', seq, 'body', body)::text
 FROM change
 WHERE (xid, id) > (%(xid)s::text::xid8, %(id)s)
-  AND xid < pg_snapshot_xmin(pg_current_snapshot()) AND xid <= (SELECT xid FROM stop)
+  AND xid < %(horizon)s::text::xid8 AND xid <= (SELECT xid FROM stop)
 ORDER BY xid, id
 """
 SEQUENCES = """
@@ -93,25 +94,20 @@ TAKE_NUMBER = """
 UPDATE journal_state SET number = number + 1
 WHERE lineage = %(lineage)s AND number = %(number)s RETURNING xid::text::bigint, id
 """
+# The number in `snapshot_schema` exposes a snapshot that a worker of release 0.1.0 took later.
 FINISH = """
 UPDATE journal_state SET
     previous_snapshot = snapshot, snapshot = %(number)s, snapshot_bytes = %(bytes)s,
-    snapshot_at = now(), segments = segments - %(segments)s, bytes = bytes - %(before)s
+    snapshot_at = now(), segments = segments - %(segments)s, bytes = bytes - %(before)s,
+    snapshot_schema = %(number)s || '/' || %(schema)s
 WHERE lineage = %(lineage)s AND (snapshot IS NULL OR snapshot < %(number)s)
-"""
-# One probe of the index, however many wait.
-LAG = """
-SELECT extract(epoch FROM now() - at) FROM change
-WHERE (xid, id) > (coalesce((SELECT xid FROM journal_state), '0'),
-                   coalesce((SELECT id FROM journal_state), 0))
-ORDER BY xid, id LIMIT 1
 """
 # Among the first of them by the index: a day of many would be read whole each time.
 DROP_STRAYS = """
 DELETE FROM change_default WHERE ctid = ANY (ARRAY(
     SELECT place FROM (
         SELECT ctid AS place, at FROM change_default
-        WHERE (xid, id) <= ((SELECT xid FROM journal_state), (SELECT id FROM journal_state))
+        WHERE (xid, id) <= ((SELECT xid FROM change_consumed()), (SELECT id FROM change_consumed()))
         ORDER BY xid, id LIMIT %(most)s) eldest
     WHERE at < date_trunc('day', now(), 'UTC') - make_interval(days => %(days)s)))
 """
@@ -134,11 +130,14 @@ class State:
     bytes: int
     snapshot_is_old: bool
     to_be_tended: bool
+    # Identifies the journaled tables and applied migrations; a change calls for a new snapshot.
+    schema: str
+    schema_changed: bool
 
 
 def state(tend_s: float) -> State | None:
     """None before the first round of this database."""
-    rows = statements.rows(STATE, tend_s=tend_s)
+    rows = statements.rows(STATE, tend_s=tend_s, tables=",".join(BY_NAME))
     if not rows:
         return None
     row = rows[0]
@@ -155,12 +154,16 @@ def state(tend_s: float) -> State | None:
         bytes=row[10],
         snapshot_is_old=row[11],
         to_be_tended=row[12],
+        schema=row[13],
+        schema_changed=row[14],
     )
 
 
 def begin_lineage(known: State | None, number: int) -> None:
     """A new history, whose files are numbered above `number`; of rival beginners one wins."""
     statements.changed(DROP_FOREIGN)
+    if known is not None:
+        feed.expire_all()
     statements.changed(RETIRE_FOREIGN)
     statements.changed(
         BEGIN, lineage=uuid4(), number=number, known=known.lineage if known else UUID(int=0)
@@ -173,9 +176,9 @@ def changes(after: Place, most: int, most_bytes: int) -> list[tuple[int, int, st
     The transaction that reaches `most` changes or `most_bytes` is the last.
     """
     found: list[tuple[int, int, str]] = []
-    held = 0
+    held, horizon = 0, feed.horizon()
     with transaction.atomic(), connection.chunked_cursor() as cursor:
-        cursor.execute(CHANGES, {"xid": str(after.xid), "id": after.id, "most": most})
+        cursor.execute(CHANGES, {**after._asdict(), "most": most, "horizon": horizon})
         while batch := cursor.fetchmany(_CHANGES):
             for change in batch:
                 if held >= most_bytes and change[0] != found[-1][0]:
@@ -183,12 +186,6 @@ def changes(after: Place, most: int, most_bytes: int) -> list[tuple[int, int, st
                 found.append(change)
                 held += len(change[2])
     return found
-
-
-def lag_s() -> float:
-    """The age of the oldest change that is on no drive yet; 0 when there is none."""
-    oldest = statements.rows(LAG)
-    return float(oldest[0][0]) if oldest else 0.0
 
 
 def advance(known: State, reached: Place, length: int) -> bool:
@@ -222,6 +219,7 @@ def finish_snapshot(known: State, number: int, length: int) -> None:
         bytes=length,
         segments=known.segments,
         before=known.bytes,
+        schema=known.schema,
     )
 
 
@@ -230,7 +228,7 @@ def tended() -> None:
 
 
 def drop_day(keep_days: int) -> bool:
-    """The oldest day of changes that are all on drives goes; False: there was none."""
+    """Drop the oldest day of changes that every reader has passed; False if there is none."""
     return bool(statements.one("SELECT journal_drop_day(%(days)s)", days=keep_days))
 
 

@@ -72,6 +72,7 @@ EXEMPT = {
     "django_content_type": "Created by migrate.",
     "django_migrations": "Created by migrate.",
     "django_session": "Users log in again.",
+    "feed_cursor": "Positions mean nothing in a rebuilt database; consumers resync.",
     "job": "Rebuild and the scheduled jobs queue outstanding work again.",
     "job_done": "History only.",
     "job_family": "A rebuilt store runs every job type unpaused, at its default rate.",

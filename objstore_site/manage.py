@@ -10,7 +10,9 @@ from django.db.utils import OperationalError
 
 from core.config import config, default_environment
 from core.errors import ConfigurationError
+from core.request_context import acting_as
 from core.settings.flags import consume_flags
+from django_common.commands import command_context
 from objstore_site.running import reach_running_store
 
 # What needs no database.
@@ -30,7 +32,8 @@ def main() -> None:
         if not STOPPED & set(sys.argv[1:2]):
             reach_running_store()
         _refuse_without_store(sys.argv[1:])
-        execute_from_command_line(sys.argv)
+        with acting_as(command_context("".join(sys.argv[1:2]))):
+            execute_from_command_line(sys.argv)
     except ConfigurationError as why:
         sys.exit(f"The configuration cannot be used: {why.message}")
     except OperationalError as why:

@@ -9,10 +9,9 @@ from core import clock
 from core.config import config
 from core.observability import metrics
 from django_common import statements
-from jobs import queries
+from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
-from jobs.models import STATES
-from journal import queries as journal_rows
+from jobs.models import STATES, FeedCursor
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
@@ -73,4 +72,10 @@ def measure() -> None:
     metrics.drive_free.values = {(str(number),): free for number, _, free in room}
     lag_s = statements.rows(ENCODE_LAG)[0][0]
     metrics.encode_lag.set(0.0 if lag_s is None else float(lag_s))
-    metrics.journal_lag.set(journal_rows.lag_s())
+    metrics.journal_lag.set(feed_status.journal_lag_s())
+    blocker, consumers = feed_status.blocker(), feed_status.consumers()
+    metrics.feed_blocked.set(blocker.blocked_s if blocker else 0.0)
+    metrics.feed_lag.values = {(one.name,): one.lag_s for one in consumers}
+    metrics.feed_expired.values = {
+        (one.name,): int(one.state == FeedCursor.EXPIRED) for one in consumers
+    }

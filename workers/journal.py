@@ -25,6 +25,7 @@ from core.failpoints import declare
 from jobs.catalogue import JOURNAL
 from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
+from journal import feed
 from journal import files as journal_files
 from journal import queries as rows
 from journal.files import COPIES, Writing, new_attempt
@@ -48,7 +49,7 @@ MOST_SEGMENTS = 10_000
 TEND_EVERY_S = 60.0
 # How long new changes wait at most while a round tends.
 COPY_EVERY_S = 2.0
-# Old enough that no reader of changes (an operator, an event cursor) still looks there.
+# For operators to look at. Lagging consumers of the change feed extend it.
 KEEP_DAYS = 3
 AGAIN_AFTER_S = 2.0
 # It reads the whole database, perhaps in vain again.
@@ -187,6 +188,8 @@ def _snapshot(known: rows.State, here: Storage, context: Context) -> Iterator[St
 
 
 def _snapshot_is_due(known: rows.State) -> bool:
+    if known.schema_changed:
+        return True
     if not known.segments:
         return False
     large = known.bytes >= max(LEAST_BYTES, known.snapshot_bytes)
@@ -226,6 +229,7 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
         # Files this database never wrote: it is an earlier one, put back. Its changes are others.
         rows.begin_lineage(known, newest)
         return
+    feed.expire_lagging()
     while rows.drop_day(KEEP_DAYS):
         yield
     while rows.drop_strays(KEEP_DAYS):

@@ -18,6 +18,7 @@ from core import clock
 from core.config import config
 from core.errors import LeaseLost, StoreError
 from core.observability import metrics
+from core.request_context import RequestContext, acting_as
 from jobs.lease import Lease
 from jobs.models import CANCELLED, DONE
 from jobs.step import GiveUp, NotYet, Step
@@ -50,8 +51,9 @@ def run_job(job_id: UUID, pace: Pace | None = None) -> str:
     if lease is None:
         return "not due"
     pace = pace or Pace(save_every_s=config().jobs.save_every_s)
+    context = RequestContext(lease.family.name, request_id=str(job_id), origin="job")
     try:
-        with renewals.hold(lease):
+        with renewals.hold(lease), acting_as(context):
             ended = _Run(lease, pace).outcome()
         metrics.jobs_done.add((lease.family.name, ended))
         return ended

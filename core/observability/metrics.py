@@ -128,6 +128,9 @@ drive_size = Metric("objstore_drive_size_bytes", STATE, "Size of a drive that is
 drive_free = Metric("objstore_drive_free_bytes", STATE, "Free bytes of a drive that is not removed.", "drive")
 encode_lag = Metric("objstore_encode_lag_seconds", STATE, "Age of the oldest sealed segment not yet coded.")
 journal_lag = Metric("objstore_journal_lag_seconds", STATE, "Age of the oldest change not yet copied to drives.")
+feed_blocked = Metric("objstore_feed_blocked_seconds", STATE, "How long committed changes have waited behind an open transaction.")
+feed_lag = Metric("objstore_feed_lag_seconds", STATE, "Age of the oldest change that a consumer has not acknowledged.", "consumer")
+feed_expired = Metric("objstore_feed_cursor_expired", STATE, "1 if a consumer must resync and has not started to.", "consumer")
 # fmt: on
 
 

@@ -85,6 +85,24 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The metadata journal is more than a minute behind the database."}
 
+      - alert: ObjstoreFeedBlocked
+        expr: max(objstore_feed_blocked_seconds) > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "An open database transaction is blocking the journal and the change feed."}
+
+      - alert: ObjstoreFeedLag
+        expr: max by (consumer) (objstore_feed_lag_seconds) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Change feed consumer {{ $labels.consumer }} is more than an hour behind."}
+
+      - alert: ObjstoreFeedCursorExpired
+        expr: max by (consumer) (objstore_feed_cursor_expired) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Change feed consumer {{ $labels.consumer }} must resync and has not started."}
+
       - alert: ObjstoreJobsFailed
         expr: max by (family) (objstore_jobs{state="failed"}) > 0
         labels: {severity: warning}

@@ -1,4 +1,5 @@
--- What writes the journal's rows, and what drops them.
+-- Revisions, lineage and pruning. `configuration_table`, `journaled_table` and their trigger functions
+-- are only for released migrations: list new tables in journal/registry.py.
 
 CREATE OR REPLACE FUNCTION raise_revision() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
@@ -80,16 +81,16 @@ CREATE OR REPLACE FUNCTION journal_origin() RETURNS text LANGUAGE sql AS $$
     FROM pg_control_system()
 $$;
 
--- journal_drop_day: drop the oldest day beyond `keep_days` whose changes are all on drives; whether there
+-- journal_drop_day: drop the oldest day beyond `keep_days` whose changes are all consumed; whether there
 -- was one. Every writer waits behind the lock: it gives way to whoever has the table for long.
 CREATE OR REPLACE FUNCTION journal_drop_day(keep_days integer) RETURNS boolean
 SET lock_timeout = '200ms' LANGUAGE plpgsql AS $$
 DECLARE
-    reached journal_state%ROWTYPE;
+    reached record;
     child text;
     has_more boolean;
 BEGIN
-    SELECT * INTO reached FROM journal_state;
+    SELECT * INTO reached FROM change_consumed();
     IF NOT FOUND THEN
         RETURN false;
     END IF;

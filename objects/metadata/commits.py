@@ -22,7 +22,7 @@ from uuid import UUID
 import orjson
 import psycopg
 
-from core import failpoints
+from core import failpoints, request_context
 from core.db.coalesce import Coalescer
 from core.db.pools import COMMIT, MISC, WAITING, Lanes
 from core.errors import (
@@ -71,7 +71,7 @@ class Row:
     once more, with the layout epoch they were found under.
     """
 
-    __slots__ = ("body", "conditions", "decision", "fresh", "key", "kind", "shared")
+    __slots__ = ("body", "conditions", "context", "decision", "fresh", "key", "kind", "shared")
 
     def __init__(
         self,
@@ -91,6 +91,7 @@ class Row:
         self.conditions = conditions
         self.fresh = fresh
         self.shared = shared
+        self.context = request_context.current_fields()
 
 
 class Outcome:
@@ -249,6 +250,8 @@ def _parameters(rows: list[Row], *, admits: bool, waits: bool) -> list[bytes]:
         item: dict[str, Any] = {"kind": row.kind, "decision": place}
         if row.conditions is not None:
             item["conditions"] = row.conditions
+        if row.context is not None:
+            item["context"] = row.context
         key = (row.body["bucket_id"], row.key)
         if key in seen:
             item["repeated"] = True

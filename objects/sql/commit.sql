@@ -2,12 +2,13 @@
 --
 -- batch: {"decisions": [{bucket, bucket_revision, owner_revision,
 --                        key, key_revision, user_revision, tenant_revision}, ...],
---         "rows": [{kind, decision, conditions, repeated, stored}, ...],
+--         "rows": [{kind, decision, conditions, repeated, stored, context}, ...],
 --         "bodies": [{bucket_id, key, ...}, ...]}
 -- A row's body stands under its number; what is in it depends on the kind (versions.sql, uploads.sql).
 -- `repeated`: an earlier row of the batch has the same key. `stored`: the segments this row's own upload
 -- wrote, complete with the row. fresh, epochs, kinds: segments that hold newly appended bytes; shared,
 -- shared_epochs: segments whose bytes are referred to once more, and the layout they were found in.
+-- `context`: who asked for the row, for `change.context`.
 --
 -- VOLATILE under READ COMMITTED: every statement inside sees what was committed before it began, so the
 -- judging after the locks sees the last holder's work. Lock order: keys, buckets, segments.
@@ -117,7 +118,8 @@ END
 $$;
 
 -- New versions of a batch, with their extents and journal rows: three statements for all of them.
-CREATE OR REPLACE FUNCTION add_versions(made version[], bodies jsonb[]) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION add_versions(made version[], bodies jsonb[], contexts jsonb[]) RETURNS void
+LANGUAGE plpgsql AS $$
 BEGIN
     INSERT INTO version SELECT * FROM unnest(made);
     INSERT INTO extent (version_id, position, segment_id, "offset", record_size, skip, length)
@@ -125,10 +127,11 @@ BEGIN
            (e.one ->> 3)::bigint, (e.one ->> 4)::bigint
     FROM unnest(made) WITH ORDINALITY AS v,
          jsonb_array_elements(bodies[v.ordinality] -> 'extents') WITH ORDINALITY AS e (one, place);
-    INSERT INTO change (kind, bucket_id, key, seq, body)
+    INSERT INTO change (kind, bucket_id, key, seq, body, context)
     SELECT 'put', v.bucket_id, v.key, -v.rank,
            bodies[v.ordinality]
-           || jsonb_build_object('is_null', v.is_null, 'last_modified', v.last_modified)
+           || jsonb_build_object('is_null', v.is_null, 'last_modified', v.last_modified),
+           contexts[v.ordinality]
     FROM unnest(made) WITH ORDINALITY AS v;
 END
 $$;
@@ -149,6 +152,7 @@ DECLARE
     item jsonb;
     body jsonb;
     the_kind text;
+    the_context text;
     free boolean[];
     held boolean;
     lock_id bigint;
@@ -166,6 +170,7 @@ DECLARE
     made version;
     puts version[] := '{}';
     put_bodies jsonb[] := '{}';
+    put_contexts jsonb[] := '{}';
     bytes bigint[];
     objects bigint[];
     versions bigint[];
@@ -222,7 +227,8 @@ BEGIN
                         WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
-                        AS (kind text, decision integer, conditions jsonb, repeated boolean, stored jsonb),
+                        AS (kind text, decision integer, conditions jsonb, repeated boolean, stored jsonb,
+                            context jsonb),
                     jsonb_populate_recordset(NULL::version, bodies)
                 ) WITH ORDINALITY AS r
                 WHERE r.kind = 'put' AND r.conditions IS NULL AND r.repeated IS NULL
@@ -257,9 +263,9 @@ BEGIN
                 FROM made m,
                      jsonb_array_elements(m.body -> 'extents') WITH ORDINALITY AS e (one, place)
             ), journaled AS (
-                INSERT INTO change (kind, bucket_id, key, seq, body)
+                INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'put', m.bucket_id, m.key, m.seq,
-                       m.body || jsonb_build_object('is_null', m.of_null, 'last_modified', m.at)
+                       m.body || jsonb_build_object('is_null', m.of_null, 'last_modified', m.at), m.context
                 FROM made m
             )
             SELECT m.ordinality AS place, m.d, m.stored, m.id, m.seq, m.of_null, m.at, m.size, m.old_size
@@ -292,12 +298,12 @@ BEGIN
     IF items @> '[{"kind": "delete"}]' THEN
         FOR it IN
             WITH asked AS MATERIALIZED (
-                SELECT r.ordinality, r.decision, (
+                SELECT r.ordinality, r.decision, r.context, (
                     SELECT o.id FROM version o
                     WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
-                        AS (kind text, decision integer, conditions jsonb, repeated boolean),
+                        AS (kind text, decision integer, conditions jsonb, repeated boolean, context jsonb),
                     jsonb_to_recordset(bodies) AS (bucket_id uuid, key text)
                 ) WITH ORDINALITY AS r
                 WHERE r.kind = 'delete' AND r.conditions IS NULL AND r.repeated IS NULL
@@ -307,14 +313,15 @@ BEGIN
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null
             ), told AS MATERIALIZED (
-                SELECT g.*, a.ordinality AS place, a.decision + 1 AS d, nextval('version_seq') AS seq
+                SELECT g.*, a.context, a.ordinality AS place, a.decision + 1 AS d,
+                       nextval('version_seq') AS seq
                 FROM gone g JOIN asked a ON a.old_id = g.id
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT t.id FROM told t))
             ), journaled AS (
-                INSERT INTO change (kind, bucket_id, key, seq, body)
+                INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'delete', t.bucket_id, t.key, t.seq,
-                       jsonb_build_object('id', t.id, 'size', t.size)
+                       jsonb_build_object('id', t.id, 'size', t.size, 'is_null', t.is_null), t.context
                 FROM told t
             )
             SELECT * FROM told
@@ -348,10 +355,13 @@ BEGIN
             result.outcome := 'closed';
         ELSE
             IF item ? 'repeated' AND puts <> '{}' THEN
-                PERFORM add_versions(puts, put_bodies);
+                PERFORM add_versions(puts, put_bodies, put_contexts);
                 puts := '{}';
                 put_bodies := '{}';
+                put_contexts := '{}';
             END IF;
+            -- The default of `change.context`. An assignment costs less than PERFORM.
+            the_context := set_config('objstore.context', coalesce(item ->> 'context', ''), true);
             CASE item ->> 'kind'
                 WHEN 'put' THEN
                     made := jsonb_populate_record(NULL::version, body);
@@ -371,6 +381,7 @@ BEGIN
                         made := become_newest(made, result);
                         puts := puts || made;
                         put_bodies := put_bodies || body;
+                        put_contexts := array_append(put_contexts, item -> 'context');
                     END IF;
                 WHEN 'delete' THEN
                     result := commit_delete(body, item -> 'conditions', versionings[d], moment);
@@ -400,7 +411,7 @@ BEGIN
         RETURN NEXT result;
     END LOOP;
     IF puts <> '{}' THEN
-        PERFORM add_versions(puts, put_bodies);
+        PERFORM add_versions(puts, put_bodies, put_contexts);
     END IF;
     FOR i IN 1 .. cardinality(holds) LOOP
         IF bytes[i] <> 0 OR objects[i] <> 0 OR versions[i] <> 0 THEN

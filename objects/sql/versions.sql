@@ -225,7 +225,7 @@ BEGIN
     END IF;
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'delete', old.bucket_id, old.key, result.seq,
-        jsonb_build_object('id', old.id, 'size', old.size)
+        jsonb_build_object('id', old.id, 'size', old.size, 'is_null', old.is_null)
     );
     RETURN result;
 END
@@ -267,7 +267,8 @@ BEGIN
                       ELSE replication END
     WHERE id = old.id;
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
-        'amend', the_bucket, the_key, result.seq, jsonb_build_object('id', old.id, 'set', wanted)
+        'amend', the_bucket, the_key, result.seq,
+        jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', wanted)
     );
     RETURN result;
 END

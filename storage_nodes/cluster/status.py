@@ -16,6 +16,7 @@ from core import clock
 from core.config import config
 from core.db.standbys import STANDBYS, Standbys
 from django_common import statements
+from jobs import feed_status
 from storage_nodes.cluster import default_policy
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
@@ -52,6 +53,7 @@ def status() -> dict[str, Any]:
             "writes_blocked": standbys.blocks_writes,
             "reason": standbys.describe(),
         },
+        "feed": _feed(),
         "full": is_full(views, policy(judged[0].policy).copies_fast, segment_size),
         "capacity": _capacity(views),
         "segments": _segments(),
@@ -141,6 +143,15 @@ def _segments() -> dict[str, Any]:
             state: {"count": count, "bytes": size} for state, count, size in cursor.fetchall()
         }
     return {"states": states, **asdict(redundancy())}
+
+
+def _feed() -> dict[str, Any]:
+    blocker = feed_status.blocker()
+    return {
+        "journal_lag_s": feed_status.journal_lag_s(),
+        "blocker": asdict(blocker) if blocker else None,
+        "consumers": [asdict(consumer) for consumer in feed_status.consumers()],
+    }
 
 
 def _observed() -> dict[str, Any]:

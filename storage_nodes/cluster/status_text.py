@@ -17,6 +17,7 @@ def status_page(found: dict[str, Any]) -> str:
         *_stored(found["segments"]),
         *_promise(found),
         *_contents(found),
+        *_feed(found["feed"]),
     ]
     for title, rows in (
         ("Losses survived, by policy", _policies(found)),
@@ -84,6 +85,20 @@ def _contents(found: dict[str, Any]) -> list[str]:
     ]
     if not found["observed"]["fresh"]:
         lines.append("Nobody has looked at the nodes lately: the states below may be outdated.")
+    return lines
+
+
+def _feed(feed: dict[str, Any]) -> list[str]:
+    lines = [f"The journal is {feed['journal_lag_s']:.0f} s behind the database."]
+    if blocker := feed["blocker"]:
+        holder = f"process {blocker['pid']}" if blocker["pid"] else "prepared"
+        lines.append(
+            f"PostgreSQL transaction {blocker['xid']} ({holder}, {blocker['application']!r}, user"
+            f" {blocker['user']}) has blocked the journal and the change feed for"
+            f" {blocker['blocked_s']:.0f} s. Commit it or roll it back."
+        )
+    if feed["consumers"]:
+        lines += ["", "Change feed consumers", table(feed["consumers"])]
     return lines
 
 

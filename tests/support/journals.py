@@ -15,13 +15,11 @@ from tests.support.work import perform
 from workers import journal
 from workers.journal import SNAPSHOT
 
-_SETTLED = "SELECT count(*) FROM change WHERE xid >= pg_snapshot_xmin(pg_current_snapshot())"
+_SETTLED = "SELECT count(*) FROM change WHERE xid >= (SELECT change_horizon())"
 
 
 def settle() -> None:
-    """Wait until no transaction runs that began before the latest change: the server is shared
-    with other tests, and theirs count.
-    """
+    """Wait until no transaction of this database runs that began before the latest change."""
     wait_for(lambda: statements.rows(_SETTLED) == [(0,)], "older transactions to end")
 
 

@@ -1,0 +1,15 @@
+"""The Django application `journal`."""
+
+from django.apps import AppConfig
+from django.db.backends.signals import connection_created
+
+from journal import attribution
+
+
+class JournalConfig(AppConfig):
+    """The journal's SQL functions, and the change feed's command and admin pages."""
+
+    name = "journal"
+
+    def ready(self) -> None:
+        connection_created.connect(attribution.attach)
