@@ -61,13 +61,13 @@ class NounCommand(BaseCommand):
         except StoreError as why:
             raise CommandError(why.message) from None
         except UnicodeEncodeError:
-            raise CommandError("An argument is no text in UTF-8.") from None
+            raise CommandError("An argument is not valid UTF-8.") from None
         except OperationalError as why:
             raise CommandError(f"The database cannot be used: {_first_line(why)}") from None
         except ProgrammingError as why:
             if not isinstance(why.__cause__, UndefinedTable | UndefinedFunction):
                 raise
-            raise CommandError("The database is not prepared: manage.py migrate.") from None
+            raise CommandError("The database is not prepared. Run `objstore migrate`.") from None
         self.stdout.write(to_json(answer) if options["json"] else to_text(answer))
 
 

@@ -151,7 +151,7 @@ class Writing:
 
     def _too_few(self) -> QuorumNotMet:
         wanted, took = counted(self._enough, "drive"), len(self._fanout.live)
-        return QuorumNotMet(f"The journal needs {wanted}, {took} took it.")
+        return QuorumNotMet(f"The journal needs {wanted}, but {took} accepted the write.")
 
 
 async def write(
@@ -184,7 +184,7 @@ async def last_number(stores: Stores) -> int:
     """
     answers = await _each(list(stores), _names_on(stores), "list")
     if not answers:
-        raise QuorumNotMet("No drive tells which files of the journal it has.")
+        raise QuorumNotMet("Journal files could not be listed on any drive.")
     newest = max((name.number for names in answers.values() for name in names), default=0)
     is_sure = len(stores) - len(answers) < min(ENOUGH, len(stores))
     return newest if is_sure else newest + A_YEAR
@@ -272,7 +272,7 @@ async def _each(
                     _say_without(drive, what, str(why))
             if not ready:
                 for drive in running.values():
-                    _say_without(drive, what, "behind the others")
+                    _say_without(drive, what, "slower than the other drives")
                 break
     finally:
         for task in running:
@@ -282,4 +282,4 @@ async def _each(
 
 def _say_without(drive: int, what: object, why: str) -> None:
     said = {"drive": drive, "file": str(what), "why": why}
-    log.warning("the journal goes without a drive", extra=said)
+    log.warning("Journal skipped a drive", extra=said)

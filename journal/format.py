@@ -79,9 +79,13 @@ def parse_header(block: bytes) -> JournalHeader:
         _HEADER.unpack_from(block)
     )
     if version != VERSION or length != HEADER_SIZE or features & ~KNOWN_FEATURES:
-        raise BadFormat("The journal file is of a newer format.", version=version, needs=features)
+        raise BadFormat(
+            "The journal file has a newer format; upgrade objstore.",
+            version=version,
+            needs=features,
+        )
     if checksum != crc32c(block[: HEADER_SIZE - 4]):
-        raise ShardCorrupt("The journal file's header does not verify.")
+        raise ShardCorrupt("The journal file's header failed its checksum.")
     return JournalHeader(
         kind=_KINDS[magic],
         cluster=UUID(bytes=cluster),
@@ -105,12 +109,12 @@ def parse_footer(tail: bytes, kind: Kind, file_size: int) -> JournalFooter:
     """The footer in the last bytes of a file of that size."""
     tail = tail[-FOOTER_SIZE:]
     if len(tail) < FOOTER_SIZE or tail[-8:] != _END_MAGIC[kind]:
-        raise ShardCorrupt("The journal file has no end: it is not complete.")
+        raise ShardCorrupt("The journal file is incomplete: its footer is missing.")
     xid, row, count, length, checksum, own, _ = _FOOTER.unpack(tail)
     if own != crc32c(tail[:_FOOTER_CRC_AT]):
-        raise ShardCorrupt("The journal file's footer does not verify.")
+        raise ShardCorrupt("The journal file's footer failed its checksum.")
     if file_size != HEADER_SIZE + length + FOOTER_SIZE:
-        raise ShardCorrupt("The journal file does not have the length it says.")
+        raise ShardCorrupt("The journal file's size does not match its footer.")
     return JournalFooter(last=Place(xid, row), count=count, length=length, checksum=checksum)
 
 
@@ -138,7 +142,7 @@ class Encoder:
     def entry(self, xid: int, row: int, payload: bytes) -> bytes:
         """The next entry. `xid` and `row` never decrease in a segment of changes."""
         if len(payload) > MOST_PAYLOAD:
-            raise ValueError(f"an entry of {len(payload)} bytes")
+            raise ValueError(f"journal entry too large: {len(payload)} bytes")
         packed = b"".join(
             (
                 _ENTRY.pack(len(payload), crc32c(payload, row & _LOW_32), xid, row),
@@ -215,7 +219,7 @@ class Decoder:
             raise ShardCorrupt("The journal file ends within an entry.", number=header.number)
         footer = parse_footer(bytes(self._buffer), header.kind, self._size)
         if (footer.checksum, footer.count) != (self._checksum, self._count):
-            raise ShardCorrupt("The journal file's entries do not verify.", number=header.number)
+            raise ShardCorrupt("The journal entries failed their checksum.", number=header.number)
         return footer
 
     def _entry(self, view: bytes, start: int) -> tuple[Entry, int] | None:
@@ -231,7 +235,7 @@ class Decoder:
             return None
         payload = view[body : body + length]
         if crc32c(payload, row & _LOW_32) != checksum:
-            raise ShardCorrupt("An entry of the journal file does not verify.", id=row)
+            raise ShardCorrupt("A journal entry failed its checksum.", id=row)
         return Entry(xid, row, payload), after
 
     def _take(self, length: int) -> None:

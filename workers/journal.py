@@ -148,7 +148,7 @@ def _snapshot(known: rows.State, here: Storage, context: Context) -> Iterator[St
     drives = _drives_now(here, "snap")
     after = rows.take_number(known)
     if after is None:
-        raise NotYet("another round was faster", after_s=AGAIN_AFTER_S)
+        raise NotYet("another journal job ran concurrently", after_s=AGAIN_AFTER_S)
     number = known.number + 1
     header = JournalHeader(
         kind="snap", cluster=here.cluster, lineage=known.lineage, number=number, after=after
@@ -206,7 +206,7 @@ def _drives(here: Storage, kind: Kind) -> list[int]:
 def _drives_now(here: Storage, kind: Kind) -> list[int]:
     if drives := _drives(here, kind):
         return drives
-    raise NotYet("no drive takes writes", after_s=AGAIN_AFTER_S)
+    raise NotYet("no drive is writable", after_s=AGAIN_AFTER_S)
 
 
 def _tend(known: rows.State, here: Storage, done: int) -> Iterator[Step]:

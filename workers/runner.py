@@ -62,7 +62,9 @@ def run_job(job_id: UUID, pace: Pace | None = None) -> str:
         return "lost"
     except Error as why:
         # The database is away: nothing can be said on the row; its lease runs out and it is queued.
-        log.error("job left behind", extra={"job": str(job_id), "why": str(why)})
+        log.error(
+            "Database error; job will be retried", extra={"job": str(job_id), "why": str(why)}
+        )
         return "left"
 
 
@@ -103,7 +105,7 @@ class _Run:
     def _steps(self) -> str:
         handler = handler_of(self.lease.family.name)
         if handler is None:
-            raise GiveUp(f"nothing here handles {self.lease.family.name}")
+            raise GiveUp(f"no handler for job type {self.lease.family.name}")
         steps = handler(self.lease.subject, self.lease.cursor, Context(self.lease))
         try:
             for step in steps:

@@ -155,7 +155,7 @@ def _examine(path: Path, name: ShardName, cluster: UUID) -> FoundShard:
         size = os.fstat(file.fileno()).st_size
         header = parse_shard_header(file.read(HEADER_SIZE))
         if header.name != name or header.cluster != cluster:
-            raise ConfigurationError(f"the header is that of {header.name}")
+            raise ConfigurationError(f"the header belongs to {header.name}")
         segment_size = 0
         if header.layout == "coded":
             # The footer's length follows from the payload's: at most a few bytes are read in vain.
@@ -187,7 +187,7 @@ def _cluster_of(path: Path) -> UUID:
     try:
         return UUID(json.loads((path / IDENTITY).read_text())["cluster"])
     except FileNotFoundError:
-        raise DriveRefused("There is no identity file: unmounted, or never formatted.") from None
+        raise DriveRefused("No identity file: the drive is unmounted or unformatted.") from None
     except (ValueError, KeyError, TypeError):
         raise DriveRefused("The identity file is damaged.") from None
 

@@ -143,14 +143,14 @@ def _untold(
     later = {str(f.name): f.header.lineage for f in files if f.name.number > chosen.name.number}
     strangers = {name for name, lineage in later.items() if lineage != chosen.header.lineage}
     if strangers:
-        yield f"file {min(strangers)} is of a later history, whose snapshot is not here"
+        yield f"file {min(strangers)} belongs to a later history whose snapshot is missing"
     readable = {file.name.number for file in segments}
     for text in damaged:
         name = JournalName.parse(text)
         # The files before a snapshot of the same history tell all that is in it.
         is_needless = name.kind == "snap" and text in later and text not in strangers
         if name.number > chosen.name.number and name.number not in readable and not is_needless:
-            yield f"file {text} does not verify on any drive"
+            yield f"file {text} has no intact copy"
 
 
 def _files(directories: Sequence[Directory]) -> tuple[list[File], list[str]]:

@@ -18,9 +18,9 @@ def keep_cluster(key_file: Path, cluster: str) -> str:
         known = str(keyfile.load(key_file).cluster)
         if known != cluster:
             raise ConfigurationError(
-                f"{key_file} is the key of cluster {known}, the drives are of {cluster}: put the"
-                " right one in its place."
+                f"{key_file} belongs to cluster {known}, but the drives belong to {cluster}."
+                " Restore the matching node key."
             )
         return ""
     keyfile.create(key_file, UUID(cluster))
-    return f"{key_file} was made anew for this cluster: copy it to every host with drives."
+    return f"Created a new node key at {key_file}. Copy it to every host with drives."

@@ -41,7 +41,8 @@ def rebuild(
     report.directories_refused = [f"{path}: {why}" for path, why in refused.items()]
     if not found:
         raise ConfigurationError(
-            "No drive was found: " + ("; ".join(report.directories_refused) or "none was named")
+            "No drive was found: "
+            + ("; ".join(report.directories_refused) or "no paths were given")
         )
     report.cluster, report.drives_found = str(found[0].cluster), len(found)
     told = history.find(found)
@@ -56,7 +57,7 @@ def rebuild(
         raise ConfigurationError(
             "The journal has gaps: "
             + "; ".join(told.gaps)
-            + ". Bring the missing drives, or accept"
+            + ". Attach the missing drives, or accept"
             " the loss with --accept-gaps."
         )
     if made := keep_cluster(config().nodes.key_file, report.cluster):

@@ -47,6 +47,6 @@ class Report:
         """The same with long lists cut."""
         for name, value in vars(self).items():
             if isinstance(value, list) and len(value) > MOST_LISTED:
-                self.notes.append(f"{name}: {len(value)} in all, the first {MOST_LISTED} listed")
+                self.notes.append(f"{name}: showing the first {MOST_LISTED} of {len(value)}")
                 setattr(self, name, value[:MOST_LISTED])
         return self

@@ -33,7 +33,7 @@ Connection = psycopg.Connection[tuple[Any, ...]]
 UNKNOWN = "unknown-segment"
 UNCOMMITTED = "uncommitted-upload"
 UNKNOWN_RECORDS = "unknown-records"
-NOT_THERE = "It was not there when the database was rebuilt."
+NOT_THERE = "The drive was missing when the database was rebuilt."
 
 _SEGMENTS = """
 SELECT id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed
@@ -168,7 +168,7 @@ class Reconciler:
         for stranger in at.values():
             self._strangers.append(stranger)
             self._report.notes.append(
-                f"{stranger.path}: drive {stranger.drive} is in no journal entry; its shards are"
+                f"{stranger.path}: drive {stranger.drive} is not in the journal; its shards are"
                 " not used until it is registered"
             )
         for drive, directory in self._by_drive.items():

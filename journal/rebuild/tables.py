@@ -88,8 +88,7 @@ def refuse_unless_empty(connection: Connection) -> None:
             connection, sql.SQL("SELECT EXISTS (SELECT FROM {})").format(sql.Identifier(table))
         ):
             raise ConfigurationError(
-                f"The database is not empty: {table} has rows. A rebuild only fills a database that"
-                " was migrated and never used."
+                f"The database is not empty: {table} has rows. Rebuild into a new database."
             )
 
 

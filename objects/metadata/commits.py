@@ -173,7 +173,7 @@ class Commits:
         except psycopg.Error as why:
             return _refusal(why)
         except _Unwritable as why:
-            log.error("a commit cannot be written down", extra={"key": row.key, "why": str(why)})
+            log.error("Could not serialize a commit", extra={"key": row.key, "why": str(why)})
             return InternalError()
         except StoreError as why:
             return why

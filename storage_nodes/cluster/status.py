@@ -77,7 +77,7 @@ def drive_line(drive: Drive) -> dict[str, Any]:
         "size_bytes": drive.size_bytes,
         "free_bytes": drive.free_bytes,
         "uuid": str(drive.uuid),
-        "reason": "Out of reach: its node is down." if is_silent else drive.reason,
+        "reason": "Unreachable: its node is down." if is_silent else drive.reason,
     }
 
 

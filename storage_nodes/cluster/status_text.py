@@ -38,10 +38,10 @@ def _stored(segments: dict[str, Any]) -> list[str]:
     """What the data there are still bear; those of the last moments are told of by the promise."""
     unreadable, spare = segments["unreadable"], segments["spare_drives"]
     if unreadable:
-        return [f"{counted(unreadable, 'segment')} cannot be read now: too many drives are away."]
+        return [f"{counted(unreadable, 'segment')} cannot be read now: too many drives are down."]
     if spare is None:
         return []
-    return [f"Data stored before survives the loss of {counted(spare, 'more drive')}."]
+    return [f"Existing data survives the loss of {counted(spare, 'more drive')}."]
 
 
 def _promise(found: dict[str, Any]) -> list[str]:
@@ -80,11 +80,11 @@ def _contents(found: dict[str, Any]) -> list[str]:
     lines = [
         f"{counted(capacity['disks'], 'physical disk')} of {size_text(capacity['size_bytes'])},"
         f" {size_text(capacity['free_bytes'])} free above the reserve.",
-        f"{counted(count, 'segment')}, {segments['degraded']} with fewer shards than due"
-        + (f", {silent} of them with shards out of reach while a node is down." if silent else "."),
+        f"{counted(count, 'segment')}, {segments['degraded']} degraded"
+        + (f", {silent} of them with shards on a node that is down." if silent else "."),
     ]
     if not found["observed"]["fresh"]:
-        lines.append("Nobody has looked at the nodes lately: the states below may be outdated.")
+        lines.append("Node states below may be outdated. Check that the dispatcher is running.")
     return lines
 
 

@@ -36,7 +36,9 @@ class Command(migrate.Command):
                 if not isinstance(why.__cause__, LockNotAvailable | DeadlockDetected):
                     raise
             time.sleep(_AGAIN_AFTER_S)
-        raise CommandError("A table is in use all the time: by a long transaction, or a backup.")
+        raise CommandError(
+            "Could not lock a table. Retry when long transactions and backups have finished."
+        )
 
     def _migrate(self, *args: Any, **options: Any) -> None:
         only_looks = options["plan"] or options["check_unapplied"]

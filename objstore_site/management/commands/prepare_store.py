@@ -39,7 +39,7 @@ ADMIN = "admin"
 class Command(BaseCommand):
     """Prepare the database of this home."""
 
-    help = "Migrate, and register this home's nodes, first key and admin"
+    help = "Migrate the database and create the first tenant, access key and console admin"
     # The runner waits for us; checks are for developers (`manage.py check`).
     requires_system_checks: list[str] = []
 
@@ -47,7 +47,7 @@ class Command(BaseCommand):
         parser.add_argument(
             "--nodes",
             action="store_true",
-            help="register the nodes and drives of this home; others: manage.py cluster register",
+            help="register this home's nodes and drives; on other hosts use `cluster register`",
         )
         parser.add_argument(
             "--drives",
@@ -59,7 +59,7 @@ class Command(BaseCommand):
         parser.add_argument(
             "--node-address",
             metavar="URL",
-            help="where others reach node {number}, which listens on {port}",
+            help="URL at which other hosts reach each node; may contain {number} and {port}",
         )
 
     def handle(self, *args: Any, **options: Any) -> None:

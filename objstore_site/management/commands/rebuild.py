@@ -30,7 +30,7 @@ from storage_nodes.node.identity import IDENTITY
 
 
 class Command(BaseCommand):
-    help = "Make the database anew from the drives' directories (into an empty database)"
+    help = "Rebuild the metadata from the drives into an empty database"
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -44,12 +44,12 @@ class Command(BaseCommand):
         parser.add_argument(
             "--accept-gaps",
             action="store_true",
-            help="go on although changes between two files of the journal are lost",
+            help="continue even if journal files are missing; their changes are lost",
         )
         parser.add_argument(
             "--without-keys",
             action="store_true",
-            help="leave access keys out: the master key they are sealed under is lost",
+            help="do not restore access keys; use this if the master key is lost",
         )
         parser.add_argument("--json", action="store_true", help="print one JSON document")
 
@@ -79,7 +79,7 @@ class Command(BaseCommand):
         home.lock()
         servers = LocalServers.of(config(), home)
         if servers.postgres is None:
-            raise ConfigurationError("There is no database to fill.")
+            raise ConfigurationError("No database is configured. Set DATABASE_URL.")
         servers.redis = None
         servers.start()
         try:
@@ -100,7 +100,7 @@ def home_drives(home: Path) -> list[Path]:
     found = found or sorted(path.parent for path in (home / "drives").glob(f"*/*/{IDENTITY}"))
     if not found:
         raise ConfigurationError(
-            f"There are no drives below {home / 'drives'}; name them: --drive."
+            f"No drives found in {home / 'drives'}. Specify them with --drive."
         )
     return found
 
@@ -115,19 +115,19 @@ def told(report: Report) -> str:
         f"{report.seconds} s, {report.objects_per_s:.0f} versions/s.",
         f"Access keys: {report.secrets}.",
         f"Shards: {report.shards_verified} verified, {report.shards_missing} missing (repair is"
-        f" owed), {report.shards_moved} elsewhere, {report.shards_restored} from trash.",
+        f" queued), {report.shards_moved} relocated, {report.shards_restored} from trash.",
     ]
     for title, listed in (
-        ("Drives that were not there", report.drives_missing),
-        ("Directories that are no drives", report.directories_refused),
+        ("Missing drives", report.drives_missing),
+        ("Directories that are not drives", report.directories_refused),
         ("Gaps in the journal", report.gaps),
-        ("Journal files that do not verify", report.damaged_journal_files),
-        ("Kinds of changes this version does not know", report.unknown_kinds),
-        ("Rows not placed", report.not_placed),
-        ("Shards that do not verify", report.shards_damaged),
-        ("Layouts taken in place of lost ones", report.layouts_adopted),
-        ("Segments that cannot be read now", report.segments_lost),
-        ("Kept in quarantine", report.quarantined),
+        ("Corrupt journal files", report.damaged_journal_files),
+        ("Unknown change kinds and tables (skipped)", report.unknown_kinds),
+        ("Rows not restored (missing parent or duplicate name)", report.not_placed),
+        ("Corrupt shards", report.shards_damaged),
+        ("Segments recovered from another layout", report.layouts_adopted),
+        ("Unreadable segments", report.segments_lost),
+        ("Quarantined files", report.quarantined),
         ("Records without a journal entry", report.records_without_entry),
         ("Notes", report.notes),
     ):
@@ -138,5 +138,5 @@ def told(report: Report) -> str:
                 for each in listed
             ]
     if report.versions_unreadable:
-        lines.append(f"  In them: {counted(report.versions_unreadable, 'version')}.")
+        lines.append(f"\nUnreadable: {counted(report.versions_unreadable, 'version')}.")
     return "\n".join(lines)

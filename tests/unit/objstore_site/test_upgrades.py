@@ -102,7 +102,7 @@ def test_a_table_that_stays_in_use_is_waited_for_a_little_at_a_time(
         other.execute(FORGET_SINCE_CATCH_UP)
         reader.execute("SELECT count(*) FROM segment")
 
-        with pytest.raises(CommandError, match="in use all the time"):
+        with pytest.raises(CommandError, match="Could not lock a table"):
             call_command("migrate", verbosity=0)
 
         reader.rollback()

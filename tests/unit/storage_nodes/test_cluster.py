@@ -5,13 +5,16 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
+import psycopg
 import pytest
 from django.core.management import CommandError
 
 from core import clock
+from jobs.models import Change
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node, SegmentShard
 from tenants.models import Audit
+from tests.support import session
 from tests.support.clusters import store_coded
 from tests.support.commands import run, run_json
 from tests.support.console import save
@@ -87,16 +90,16 @@ def test_segments_short_of_shards_are_counted(three_zones: list[Drive]) -> None:
 def test_a_node_that_is_down_takes_its_shards_out_of_reach(three_zones: list[Drive]) -> None:
     numbers = [drive.pk for drive in three_zones]
     store_coded([*numbers[:3], *numbers[4:7], *numbers[8:11]])
-    assert "Data stored before survives the loss of 3 more drives." in run("cluster", "status")
+    assert "Existing data survives the loss of 3 more drives." in run("cluster", "status")
 
     Node.objects.filter(name="node-1").update(state="down")
     found = run_json("cluster", "status")["segments"]
     assert (found["degraded"], found["out_of_reach"], found["spare_drives"]) == (1, 1, 0)
     page = run("cluster", "status")
-    assert "Data stored before survives the loss of 0 more drives." in page
-    assert "1 of them with shards out of reach while a node is down." in page
+    assert "Existing data survives the loss of 0 more drives." in page
+    assert "1 of them with shards on a node that is down." in page
     reasons = [line["reason"] for line in run_json("drive", "list")]
-    assert reasons == ["Out of reach: its node is down."] * 4 + [""] * 8
+    assert reasons == ["Unreachable: its node is down."] * 4 + [""] * 8
 
 
 def test_a_shard_is_missed_once_however_many_reasons_there_are(three_zones: list[Drive]) -> None:
@@ -113,7 +116,7 @@ def test_what_cannot_be_read_now_is_said_first(three_zones: list[Drive]) -> None
     Node.objects.filter(name="node-1").update(state="down")
 
     page = run("cluster", "status").splitlines()
-    assert page[2] == "1 segment cannot be read now: too many drives are away."
+    assert page[2] == "1 segment cannot be read now: too many drives are down."
 
 
 def test_states_nobody_has_looked_at_lately_are_called_outdated(
@@ -183,3 +186,14 @@ def test_a_weight_edited_in_admin_leaves_the_rest_of_the_row_alone(
     drive = Drive.objects.get(pk=three_zones[0].pk)
     assert (drive.weight, drive.state, drive.uuid) == (3.0, "active", three_zones[0].uuid)
     assert Audit.objects.get().action == "drive.change"
+
+
+def test_status_names_the_transaction_that_blocks_the_journal(request):
+    url = session.current().worker_database()
+    with psycopg.connect(url) as blocker, psycopg.connect(url, autocommit=True) as later:
+        blocker.execute("SELECT pg_current_xact_id()")
+        later.execute("SELECT pg_current_xact_id()")
+        request.getfixturevalue("three_zones")
+        Change.objects.update(at="2020-01-01T00:00Z")
+
+        assert f"(process {blocker.info.backend_pid}," in run("cluster", "status")

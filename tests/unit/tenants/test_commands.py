@@ -129,7 +129,7 @@ def test_a_display_name_is_as_long_as_a_line():
 
 
 def test_an_argument_that_is_no_text_is_one_clear_sentence():
-    with pytest.raises(CommandError, match="no text in UTF-8"):
+    with pytest.raises(CommandError, match="not valid UTF-8"):
         run("tenant", "suspend", b"\xff".decode(errors="surrogateescape"))
 
 

@@ -47,7 +47,7 @@ def test_too_few_drives_write_nothing_that_counts(drives: MemoryStorage) -> None
     for store in list(drives.everything.values())[2:]:
         store.fenced = True
 
-    with pytest.raises(QuorumNotMet, match=r"needs 3 drives, [0-2] took it"):
+    with pytest.raises(QuorumNotMet, match=r"needs 3 drives, but [0-2] accepted"):
         copy_changes()
 
     assert reached() == before
@@ -243,7 +243,7 @@ def test_a_history_begins_above_what_silent_drives_may_hold(drives: MemoryStorag
     statements.changed("DELETE FROM journal_state")
     for store in drives.everything.values():
         store.gone = True
-    with pytest.raises(NotYet, match="No drive tells"):
+    with pytest.raises(NotYet, match="could not be listed"):
         copy_changes()
     [*silent, first_to_answer] = drives.everything.values()
     first_to_answer.gone = False

@@ -125,4 +125,4 @@ def test_a_family_nobody_handles_is_said_on_the_row():
         one = owe(made)
 
         assert run_job(one) == "gave up"
-        assert job(one).last_error == "nothing here handles orphan"
+        assert job(one).last_error == "no handler for job type orphan"

@@ -227,7 +227,7 @@ def test_the_node_key_is_made_for_the_drives_cluster_when_it_is_lost(source: Sou
 
     key_file = configuration.config().nodes.key_file
     assert str(keyfile.load(key_file).cluster) == report.cluster
-    assert any("made anew" in note for note in report.notes)
+    assert any("new node key" in note for note in report.notes)
 
 
 def test_a_rebuilt_database_goes_on(source: Source) -> None:
@@ -266,7 +266,7 @@ def test_the_command_tells_people_what_came_back_and_what_did_not(source: Source
 
     assert "Rows: tenant 1, account_user 1, access_key 1" in out.getvalue()
     assert "Access keys: open with this home's master key." in out.getvalue()
-    assert "Drives that were not there:\n  12: " in out.getvalue()
+    assert "Missing drives:\n  12: " in out.getvalue()
 
 
 def test_the_command_refuses_in_a_sentence(source: Source, tmp_path: Path) -> None:
