@@ -46,23 +46,23 @@ def setting(
 # fmt: off
 @dataclass(frozen=True, kw_only=True)
 class Database:
-    """PostgreSQL, the metadata and the queue of record."""
-    url: str = setting("", "PostgreSQL to use; empty: `objstore run` starts one of its own under the home.", env="DATABASE_URL")
-    lookup_connections: int = setting("1", "Connections of one gateway worker for coalesced look-ups.", kind=text.positive)
-    commit_connections: int = setting("1", "Connections of one gateway worker for commit batches.", kind=text.positive)
-    waiting_connections: int = setting("1", "Connections of one gateway worker for commits that wait for a lock.", kind=text.positive)
-    listing_connections: int = setting("2", "Connections of one gateway worker for listings.", kind=text.positive)
-    misc_connections: int = setting("2", "Connections of one gateway worker for everything else.", kind=text.positive)
-    connect_timeout_s: float = setting("5", "How long one attempt to connect may take.", kind=text.positive_number)
-    answer_timeout_s: float = setting("30", "How long one statement of the data path may take before its outcome is unknown.", kind=text.positive_number)
-    lock_timeout_s: float = setting("2", "How long a waiting commit waits for a key or bucket before 503 SlowDown.", kind=text.positive_number)
+    """PostgreSQL stores the metadata and the job queue."""
+    url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
+    lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
+    commit_connections: int = setting("1", "Connections per gateway worker for commit batches.", kind=text.positive)
+    waiting_connections: int = setting("1", "Connections per gateway worker for commits that wait for a lock.", kind=text.positive)
+    listing_connections: int = setting("2", "Connections per gateway worker for listings.", kind=text.positive)
+    misc_connections: int = setting("2", "Connections per gateway worker for everything else.", kind=text.positive)
+    connect_timeout_s: float = setting("5", "Connection timeout.", kind=text.positive_number)
+    answer_timeout_s: float = setting("30", "Timeout of a data path statement, after which its outcome is unknown.", kind=text.positive_number)
+    lock_timeout_s: float = setting("2", "How long a commit waits for a key or bucket lock before 503 SlowDown.", kind=text.positive_number)
     idle_transaction_s: float = setting("5", "How long a transaction may sit idle before the server ends it.", kind=text.positive_number)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Redis:
-    """Redis: delivery of job ids; nothing that may not be lost."""
-    url: str = setting("", "Redis to use; empty: `objstore run` starts one of its own under the home.", env="REDIS_URL")
+    """Redis delivers job ids and holds no durable state."""
+    url: str = setting("", "Redis URL. If empty, `objstore run` starts an embedded server.", env="REDIS_URL")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,11 +72,11 @@ class S3:
     port: int = setting("9000", "Port the gateway listens on.", kind=text.port)
     workers: int = setting("auto", "Gateway worker processes; `auto` is one per two cores, which leaves the others to PostgreSQL, nodes and the kernel.", kind=text.count_or_half_the_cores)
     region: str = setting("us-east-1", "Region name clients sign for.")
-    domains: tuple[str, ...] = setting("localhost,s3.localhost", "Host names under which `bucket.NAME` is virtual-host addressing.")
-    inflight: int = setting("1024", "Requests one worker serves at once; more are answered 503 SlowDown.", kind=text.positive)
+    domains: tuple[str, ...] = setting("localhost,s3.localhost", "Domains for virtual-hosted addressing (`bucket.DOMAIN`).")
+    inflight: int = setting("1024", "Maximum concurrent requests per worker; further requests get 503 SlowDown.", kind=text.positive)
     retry_after_s: int = setting("1", "Seconds in the `Retry-After` header of a 503.", kind=text.positive)
-    max_skew_s: int = setting("900", "How far a signature's time may be from ours.", kind=text.positive)
-    idle_timeout_s: float = setting("60", "How long a request's body may send nothing before the request fails.", kind=text.positive_number)
+    max_skew_s: int = setting("900", "Maximum clock skew of a signed request.", kind=text.positive)
+    idle_timeout_s: float = setting("60", "Idle timeout while transferring a body.", kind=text.positive_number)
     keep_alive_s: float = setting("75", "How long a connection may stay open without a request.", kind=text.positive_number)
     stall_timeout_s: float = setting("25", "A request that waits this long for drives or the database without any progress fails with 503.", kind=text.positive_number)
     signature_v2: bool = setting("true", "Accept AWS Signature Version 2, in the header and in presigned URLs.")
@@ -89,13 +89,13 @@ class Console:
     """The console port: Django admin."""
     host: str = setting("127.0.0.1", "Address the console listens on.")
     port: int = setting("9001", "Port the console listens on.", kind=text.port)
-    threads: int = setting("4", "Requests the console works on at once, each with a database connection.", kind=text.positive)
-    allowed_hosts: tuple[str, ...] = setting("*", "Host names the console answers to.")
-    url: str = setting("", "Where people find the console, if a proxy is in front of it: `https://console.example.org`. With https its cookies are sent no other way, and `X-Forwarded-Proto` is believed. The last address in `X-Forwarded-For`, which the proxy must set, is taken for the client's.", kind=text.origin)
+    threads: int = setting("4", "Maximum concurrent requests; each uses a database connection.", kind=text.positive)
+    allowed_hosts: tuple[str, ...] = setting("*", "Allowed values of the Host header.")
+    url: str = setting("", "Public URL of a console behind a proxy, such as `https://console.example.org`. With https, cookies are marked Secure. Unless `proxy.trusted` is set, every peer is then trusted as a proxy.", kind=text.origin)
     login_failures: int = setting("10", "Failed log-ins after which a user name, or an address, is locked out.", kind=text.positive)
     lockout_s: float = setting("900", "How long a lock-out lasts.", kind=text.positive_number)
-    secret_key_file: Path = setting("$home/keys/django.key", "File with Django's secret key; made on first start.")
-    debug: bool = setting("false", "Django's debug pages; never on a machine others can reach.")
+    secret_key_file: Path = setting("$home/keys/django.key", "File with Django's secret key; created on first start.")
+    debug: bool = setting("false", "Show Django's debug pages. Do not enable in production.")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -103,7 +103,7 @@ class Metrics:
     """The metrics port."""
     host: str = setting("127.0.0.1", "Address of the metrics port.")
     port: int = setting("9091", "Port of `/metrics`, `/health`, `/ready`.", kind=text.port)
-    write_every_s: float = setting("1", "How often a process writes its counters down.", kind=text.positive_number)
+    write_every_s: float = setting("1", "How often each process saves its metrics.", kind=text.positive_number)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -115,11 +115,11 @@ class Nodes:
     socket_dir: Path = setting("$home/run", "Directory of the Unix sockets that hand out file descriptors.")
     descriptors: bool = setting("true", "Use file descriptors from nodes of the same host instead of HTTP.")
     io_uring: bool = setting("true", "Ignored: all writes use threads. Accepted so that existing configurations still start.")
-    gone_after_s: float = setting("10", "A drive whose identity is not found this long is gone, and its shards are repaired.", kind=text.positive_number)
-    poll_s: float = setting("1", "How often the health loop asks each node.", kind=text.positive_number)
-    reserve_fraction: float = setting("0.05", "Part of a drive kept free; writes stop there.", kind=text.fraction)
-    reserve_bytes: int = setting("2GiB", "Bytes of a drive kept free, if that is more.", kind=text.size)
-    request_timeout_s: float = setting("10", "How long one request to a node may take.", kind=text.positive_number)
+    gone_after_s: float = setting("10", "How long a drive may be missing before it is marked gone and its shards are repaired.", kind=text.positive_number)
+    poll_s: float = setting("1", "Interval between node health checks.", kind=text.positive_number)
+    reserve_fraction: float = setting("0.05", "Fraction of each drive to keep free.", kind=text.fraction)
+    reserve_bytes: int = setting("2GiB", "Bytes to keep free on each drive; the larger reserve applies.", kind=text.size)
+    request_timeout_s: float = setting("10", "Timeout of a request to a node.", kind=text.positive_number)
 
     def reserve(self, size_bytes: int) -> int:
         """Bytes kept free of a file system of that size."""
@@ -130,61 +130,61 @@ class Nodes:
 class Coding:
     """Storage policies and erasure coding."""
     default_policy: str = setting("ec-6-3", "Storage policy of new buckets. If unset, a store created with fewer than nine drives uses one that fits them.", kind=str.lower)
-    inline_from: int = setting("8MiB", "Bodies from this size on are coded as they arrive; `never`: all are packed first; `0`: none.", kind=text.size_or_never)
-    cell_size: int = setting("128KiB", "Bytes of a stripe on one drive.", kind=text.size_within("4KiB", "4MiB", step="4KiB"))
-    segment_size: int = setting("64MiB", "Bytes of one segment.", kind=text.size_within("1MiB", "1GiB", step="4KiB"))
-    fast_path: bool = setting("true", "Call ISA-L directly where it was proven identical to pyeclib.")
+    inline_from: int = setting("8MiB", "Minimum size at which an upload is erasure-coded inline instead of packed first; `never` packs all, `0` packs none.", kind=text.size_or_never)
+    cell_size: int = setting("128KiB", "Stripe cell size per drive.", kind=text.size_within("4KiB", "4MiB", step="4KiB"))
+    segment_size: int = setting("64MiB", "Maximum segment size.", kind=text.size_within("1MiB", "1GiB", step="4KiB"))
+    fast_path: bool = setting("true", "Call ISA-L directly if its output matches pyeclib's.")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Packing:
     """Open pack segments of small objects."""
-    seal_after_s: float = setting("30", "A pack segment with enough in it is sealed at this age.", kind=text.positive_number)
-    seal_min_bytes: int = setting("4MiB", "What enough is.", kind=text.size)
+    seal_after_s: float = setting("30", "Age at which a pack segment is sealed if it has reached the minimum size.", kind=text.positive_number)
+    seal_min_bytes: int = setting("4MiB", "Minimum size for sealing a pack segment before its maximum age.", kind=text.size)
     open_max_s: float = setting("900", "Age at which any pack segment is sealed.", kind=text.positive_number)
-    lag_s: float = setting("1.0", "A copy this far behind the second durable one is closed.", kind=text.positive_number)
-    lease_s: float = setting("30", "Lease of a worker on its open segments.", kind=text.positive_number)
-    memory_budget: int = setting("64MiB", "Bytes of small bodies one worker holds in memory; more go to an unlinked file.", kind=text.size)
+    lag_s: float = setting("1.0", "A replica that lags this far behind the write quorum is closed.", kind=text.positive_number)
+    lease_s: float = setting("30", "Duration of a worker's lease on its open segments.", kind=text.positive_number)
+    memory_budget: int = setting("64MiB", "Memory per worker for buffering small uploads; the excess goes to a temporary file.", kind=text.size)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Caches:
     """Caches of one gateway worker."""
-    identities: int = setting("10000", "Access keys and buckets whose rules are remembered.", kind=text.positive)
-    bodies: int = setting("128MiB", "Bytes of small bodies, just written or read, that are kept in memory; `0`: none.", kind=text.size)
+    identities: int = setting("10000", "Number of access keys and buckets to cache.", kind=text.positive)
+    bodies: int = setting("128MiB", "Size of the in-memory cache of small objects; `0` disables it.", kind=text.size)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Jobs:
     """Background work."""
     workers: int = setting("2", "Worker processes of one Celery worker.", kind=text.positive)
-    poll_s: float = setting("1", "How often the dispatcher looks for due jobs without being told.", kind=text.positive_number)
-    sweep_after_s: float = setting("60", "Jobs sent this long ago, and lost on the way, are sent again.", kind=text.positive_number)
+    poll_s: float = setting("1", "How often the dispatcher polls for due jobs.", kind=text.positive_number)
+    sweep_after_s: float = setting("60", "Delay before a job lost in delivery is sent again.", kind=text.positive_number)
     save_every_s: float = setting("5", "How often a running job saves its progress.", kind=text.positive_number)
     drive_timeout_s: float = setting("30", "How long background work waits for one read, write or flush of a drive on the same host.", kind=text.positive_number)
     keep_days: int = setting("7", "Days finished jobs are kept.", kind=text.days)
     feed_keep_days: int = setting("7", "Days that changes are kept for a lagging consumer of the change feed before it must resync.", kind=text.positive)
     grace_s: float = setting("60", "How long replaced copies stay readable.", kind=text.number)
-    compact_below: float = setting("0.6", "A coded segment of which less than this part is still in use is written anew.", kind=text.fraction)
-    compact_after_s: float = setting("600", "Segments that changed less than this ago are not written anew for room.", kind=text.number)
-    trash_s: float = setting("86400", "How long trash is kept at most before it is unlinked.", kind=text.number)
-    trash_fraction: float = setting("0.05", "Part of a drive trash may take.", kind=text.fraction)
-    upload_ttl_s: float = setting("86400", "Age at which an unfinished multipart upload is swept.", kind=text.positive_number)
+    compact_below: float = setting("0.6", "An erasure-coded segment is compacted when its live fraction falls below this.", kind=text.fraction)
+    compact_after_s: float = setting("600", "Minimum time since a segment's last change before it is compacted.", kind=text.number)
+    trash_s: float = setting("86400", "Maximum time files stay in the trash.", kind=text.number)
+    trash_fraction: float = setting("0.05", "Maximum fraction of a drive used by trash.", kind=text.fraction)
+    upload_ttl_s: float = setting("86400", "Age at which an unfinished multipart upload is aborted.", kind=text.positive_number)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Crypto:
     """Keys outside the database."""
-    master_key_file: Path = setting("$home/keys/master.key", "File with the key that seals access-key secrets; made on first start.")
+    master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys; created on first start.")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Limits:
-    """Bounds of what a client may ask."""
+    """Request and account limits."""
     put_bytes: int = setting("5GiB", "Largest body of one PUT or part.", kind=text.size_within("1MiB", "5TiB"))
-    part_min_bytes: int = setting("5MiB", "Smallest part of a multipart upload but the last.", kind=text.size)
-    header_bytes: int = setting("16KiB", "Header values of one request.", kind=text.size_within("4KiB", "64KiB"))
-    buckets: int = setting("1000", "Buckets of one tenant.", kind=text.positive)
+    part_min_bytes: int = setting("5MiB", "Minimum size of a multipart upload part, except the last.", kind=text.size)
+    header_bytes: int = setting("16KiB", "Maximum size of a request's header values.", kind=text.size_within("4KiB", "64KiB"))
+    buckets: int = setting("1000", "Maximum number of buckets per tenant.", kind=text.positive)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -199,17 +199,17 @@ class Cluster:
     nodes: int = setting("3", "Node daemons, each in a zone of its own. With drive paths there is one.", kind=text.positive)
     drives: int = setting("4", "Drives of each node, unless drive paths are given.", kind=text.positive)
     tenant: str = setting("default", "Name of the first tenant.")
-    access_key: str = setting("", "Access key of the first tenant's root; empty: one is made up.", env="OBJSTORE_ROOT_ACCESS_KEY")
-    secret_key: str = setting("", "Secret of that key; empty: one is made up.", env="OBJSTORE_ROOT_SECRET_KEY")
-    admin_password: str = setting("", "Password of the console's user `admin`, set at each start; empty: one is made up.", env="OBJSTORE_ADMIN_PASSWORD")
+    access_key: str = setting("", "Root access key of the first tenant; generated if empty.", env="OBJSTORE_ROOT_ACCESS_KEY")
+    secret_key: str = setting("", "Root secret key of the first tenant; generated if empty.", env="OBJSTORE_ROOT_SECRET_KEY")
+    admin_password: str = setting("", "Password of the console's user `admin`, set at each start; generated if empty.", env="OBJSTORE_ADMIN_PASSWORD")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Proof:
-    """Switches of the test campaigns. Nobody else wants them."""
+    """Fault injection for durability tests. Never set these in production."""
     failpoints: str = setting("", "Failpoints armed from the start, `name=action@n;...`.", env="OBJSTORE_FAILPOINTS")
-    skip_fsync: bool = setting("false", "Leave out every fsync: the campaigns must then fail.")
-    skip_epoch_check: bool = setting("false", "Leave out the epoch check at commit: the campaigns must then fail.")
+    skip_fsync: bool = setting("false", "Skip every fsync, to check that the durability tests detect it.")
+    skip_epoch_check: bool = setting("false", "Skip the epoch check at commit, to check that the durability tests detect it.")
 # fmt: on
 
 
@@ -217,7 +217,7 @@ class Proof:
 class Config:
     """Everything a process is told at start."""
 
-    home: Path = setting("var", "Directory of everything this store keeps on this machine.")
+    home: Path = setting("var", "Data directory of the store on this machine.")
     database: Database
     redis: Redis
     s3: S3

@@ -73,7 +73,7 @@ def page() -> str:
 
 def _heading(section: str) -> str:
     title = section or "home"
-    doc = (SECTIONS[section].__doc__ or "") if section else "Where everything is."
+    doc = (SECTIONS[section].__doc__ or "") if section else "The data directory."
     header = "| variable | key, flag | default | meaning |\n|---|---|---|---|"
     return f"\n## {title}\n\n{doc}\n\n{header}\n"
 

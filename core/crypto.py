@@ -32,12 +32,12 @@ def seal(secret: bytes, purpose: str) -> bytes:
 def open_sealed(sealed: bytes, purpose: str) -> bytes:
     """The secret; `BadFormat` when it was altered, or sealed otherwise than this."""
     if sealed[:1] != _VERSION:
-        raise BadFormat("The sealed value has an unknown version.")
+        raise BadFormat("The encrypted value has an unknown version.")
     nonce, body = sealed[1 : 1 + _NONCE], sealed[1 + _NONCE :]
     try:
         return _cipher().decrypt(nonce, body, purpose.encode())
     except InvalidTag:
-        raise BadFormat("The sealed value does not open under this master key.") from None
+        raise BadFormat("The value cannot be decrypted with this master key.") from None
 
 
 def key_file(path: Path) -> bytes:

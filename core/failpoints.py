@@ -156,7 +156,7 @@ def parse(spec: str) -> dict[str, tuple[str, str, int, bool]]:
         name = name.strip()
         is_number = nth.isdigit() and int(nth) > 0 if nth else True
         if not (name and equals and is_number and action in ("kill", "raise", "delay", "off")):
-            raise ValueError(f"not a failpoint arming: {entry}")
+            raise ValueError(f"invalid failpoint specification: {entry}")
         armings[name] = (action, argument, int(nth or 1), repeats)
     return armings
 

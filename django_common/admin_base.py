@@ -64,9 +64,7 @@ class StoreAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # one base for ma
         try:
             return super().changeform_view(request, *args, **kwargs)
         except _ChangedMeanwhileError:
-            messages.error(
-                request, "Somebody has changed this since you opened the page: look at it again."
-            )
+            messages.error(request, "This record has changed since you opened it. Reload the page.")
             return HttpResponseRedirect(request.path)
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:

@@ -60,46 +60,46 @@ class Family:
 
 SEAL = Family(
     name="seal",
-    does="Seals pack segments whose owner's lease ran out.",
+    does="Seals pack segments whose owner's lease expired.",
     every_s=5,
 )
 ENCODE = Family(
     name="encode",
-    does="Turns replicated segments into coded ones; gathers small ones.",
+    does="Erasure-codes replicated segments and merges small ones.",
     subject="segment",
     lease_s=60.0,
 )
 REPAIR = Family(
     name="repair",
-    does="Puts missing or corrupt shards of a segment back; least redundancy first.",
+    does="Rebuilds missing or corrupt shards, least redundant segments first.",
     subject="segment",
     lease_s=60.0,
 )
 COLLECT = Family(
     name="collect",
-    does="Trashes, then unlinks what no extent names, after its grace period.",
+    does="Moves unreferenced data to the trash and deletes it after a grace period.",
     every_s=30,
     lease_s=60.0,
 )
 COMPACT = Family(
     name="compact",
-    does="Moves what is left in mostly dead segments together, so that their room is free again.",
+    does="Compacts mostly unused segments to reclaim space.",
     every_s=60,
     lease_s=60.0,
 )
 SWEEP_UPLOADS = Family(
     name="sweep_uploads",
-    does="Aborts multipart uploads nobody finished.",
+    does="Aborts stale multipart uploads.",
     every_s=600,
 )
 USAGE = Family(
     name="usage",
-    does="Folds the deltas of commits into each bucket's usage.",
+    does="Aggregates usage deltas into bucket totals.",
     every_s=5,
 )
 PARTITIONS = Family(
     name="partitions",
-    does="Prepares the coming days' partitions and drops those of days long past.",
+    does="Creates upcoming daily partitions and drops expired ones.",
     every_s=3600,
 )
 JOURNAL = Family(

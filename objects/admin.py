@@ -19,7 +19,7 @@ from objects.models import Extent, Part, Upload, Usage, Version
 class _LongList(LongList):
     """Rows by id, or by where they belong."""
 
-    search_help_text = "An id, or bucket/beginning-of-key"
+    search_help_text = "An id, or bucket/key-prefix"
     ids: tuple[str, ...] = ("id",)
     # The way to bucket and key.
     place = ""
@@ -63,7 +63,7 @@ class ExtentAdmin(_LongList):
 
     list_display = ("id", "version_id", "part_id", "position", "segment_id", "offset", "length")
     search_fields = ("segment_id",)
-    search_help_text = "The id of a version, part or segment, or bucket/beginning-of-key"
+    search_help_text = "The id of a version, part or segment, or bucket/key-prefix"
     ordering = ("-id",)
     ids = ("version_id", "part_id", "segment_id")
     place = "version__"
@@ -87,7 +87,7 @@ class PartAdmin(_LongList):
 
     list_display = ("upload_id", "number", "size", "etag", "last_modified")
     search_fields = ("upload_id",)
-    search_help_text = "The id of an upload or part, or bucket/beginning-of-key"
+    search_help_text = "The id of an upload or part, or bucket/key-prefix"
     ordering = ("upload_id", "number")
     ids = ("id", "upload_id")
     place = "upload__"

@@ -14,7 +14,7 @@ from workers.registry import handler_of
 def every_family_has_a_handler(app_configs: Any, **_: Any) -> list[CheckMessage]:
     """A job nobody can run would wait for ever."""
     return [
-        Error(f"The job family {name} has no handler in workers/.", id="objstore.E001")
+        Error(f"The job type {name} has no handler in workers/.", id="objstore.E001")
         for name in sorted(FAMILIES)
         if handler_of(name) is None
     ]

@@ -37,7 +37,7 @@ def main() -> None:
     except ConfigurationError as why:
         sys.exit(f"The configuration cannot be used: {why.message}")
     except OperationalError as why:
-        sys.exit(f"The database does not answer: {why}")
+        sys.exit(f"The database is unreachable: {why}")
 
 
 def _refuse_without_store(arguments: list[str]) -> None:
@@ -49,8 +49,8 @@ def _refuse_without_store(arguments: list[str]) -> None:
     if arguments[0] not in get_commands():
         return  # Django reports it and suggests the closest name.
     sys.exit(
-        f"No store runs in {config().home}. Start it with `objstore run`,"
-        " or name it with --home, --config, OBJSTORE_HOME or DATABASE_URL."
+        f"No store is running in {config().home}. Start it with `objstore run`, or name it"
+        " with --home, --config, OBJSTORE_HOME or DATABASE_URL."
     )
 
 

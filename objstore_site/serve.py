@@ -30,20 +30,20 @@ BACKGROUND_NICE = 10
 
 
 def gateway(arguments: argparse.Namespace) -> None:
-    """The S3 port: a few worker processes of one plain ASGI application."""
+    """The S3 gateway."""
     _module("processes.safety").refuse_unsafe_database(config())
     _module("processes.gateway").serve(config())
 
 
 def console(arguments: argparse.Namespace) -> None:
-    """The console port: Django."""
+    """The web console."""
     _module("processes.safety").refuse_unsafe_database(config())
     os.nice(BACKGROUND_NICE // 2)
     _module("console.web").serve_console(config())
 
 
 def node(arguments: argparse.Namespace) -> None:
-    """One storage-node daemon over the drives it is given."""
+    """A storage node for the given drives."""
     settings = config().nodes
     port = settings.port + arguments.number - 1
     name = arguments.name or f"node-{arguments.number}"
@@ -62,13 +62,13 @@ def worker(arguments: argparse.Namespace) -> None:
 
 
 def beat(arguments: argparse.Namespace) -> None:
-    """Periodic jobs: rows of the present slot."""
+    """The scheduler of periodic jobs."""
     os.nice(BACKGROUND_NICE)
     _celery("beat", "--scheduler", "workers.beat:RowScheduler")
 
 
 def dispatcher(arguments: argparse.Namespace) -> None:
-    """Takes due job rows to Celery, and looks after nodes and drives."""
+    """Sends due jobs to Celery and monitors nodes and drives."""
     os.nice(BACKGROUND_NICE // 2)
     _become("objstore_site.manage", "dispatch")
 
@@ -112,13 +112,13 @@ def _parser() -> argparse.ArgumentParser:
     for name, role in ROLES.items():
         one = roles.add_parser(name, help=role.__doc__)
         if name == "node":
-            one.add_argument("--number", type=int, default=1, help="which node of this host")
-            one.add_argument("--name", help="its name in the cluster")
-            one.add_argument("--drives", nargs="*", help="directories of its drives")
+            one.add_argument("--number", type=int, default=1, help="node number on this host")
+            one.add_argument("--name", help="node name in the cluster")
+            one.add_argument("--drives", nargs="*", help="drive directories")
         if name == "worker":
-            one.add_argument("--queues", metavar="QUEUE", help="the queues it takes jobs from")
+            one.add_argument("--queues", metavar="QUEUE", help="job queues to consume")
             one.add_argument(
-                "--concurrency", type=int, help="its processes (OBJSTORE_JOBS_WORKERS)"
+                "--concurrency", type=int, help="number of processes (OBJSTORE_JOBS_WORKERS)"
             )
     return parser
 

@@ -9,7 +9,7 @@ from django.views.generic import RedirectView
 
 admin.site.site_header = "objstore"
 admin.site.site_title = "objstore"
-admin.site.index_title = "The store"
+admin.site.index_title = "Administration"
 
 urlpatterns = [
     path("", RedirectView.as_view(url="/admin/")),

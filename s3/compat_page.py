@@ -10,9 +10,9 @@ HEAD = """# S3 compatibility
 
 Generated from `s3/operations.py` by `python manage.py s3_compatibility`; do not edit.
 
-Every operation of S3 has a row. *Served* means it does what S3 documents; the others say what a
-client is told instead. A subresource on the wrong kind of resource is `501 NotImplemented`; one
-asked by another method is `405 MethodNotAllowed` with `Allow`.
+Every S3 operation is listed. *Served* means it behaves as S3 documents; other rows give the
+response. A subresource on the wrong kind of resource returns `501 NotImplemented`, and the
+wrong method returns `405 MethodNotAllowed` with `Allow`.
 """
 CHOICES = """## Signatures
 
@@ -24,7 +24,7 @@ virtual-host style. `OBJSTORE_S3_SIGNATURE_V2=false` turns V2 off (`400 InvalidR
 - A V2 URL must sign the subresource that selects its operation. boto3 leaves out newer ones
   (`?ownershipControls`, `?encryption`): presign these with V4. S3 Control needs V4.
 - `x-amz-content-sha256` need not be listed in `SignedHeaders`.
-- The answer to a request signed for another region carries `x-amz-bucket-region`.
+- The response to a request signed for another region carries `x-amz-bucket-region`.
 
 These query parameters of a presigned URL act as headers:
 
@@ -61,42 +61,40 @@ Every listing continues from its marker's position, even if that entry has been 
 A body may have 8 MiB, 100,000 elements and ten levels; DeleteObjects takes 1,000 keys and
 CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names the cause and limit.
 
-## Where S3 leaves a choice
+## Implementation-specific behaviour
 
-- Creating one's own bucket again is 200 and changes nothing; `409 BucketAlreadyOwnedByYou` when the
-  request carries another ACL or ownership than the bucket has.
+- Recreating your own bucket returns 200 and changes nothing, or `409 BucketAlreadyOwnedByYou` if
+  the request has a different ACL or ownership setting.
 - Query parameters that S3 does not know are ignored.
 - Header values are trimmed, and an empty optional header counts as absent. Empty user metadata is
   stored. An empty `Content-MD5`, `x-amz-copy-source`, `x-amz-date` or `x-amz-content-sha256` is
   refused.
-- What cannot mean any operation (subresources that exclude each other, a method the
-  resource has not) is told before it is asked who sent it.
-- No bucket may be called `health` or `ready`: an unsigned GET there asks how the gateway is.
-- A host `NAME.domain` whose name no bucket may have is `400 InvalidBucketName`.
-- Canned ACLs are checked, kept and shown, but give nobody else access; grants by header or document
-  that are no canned ACL are `501 NotImplemented`. With `BucketOwnerEnforced` lists are refused.
+- Conflicting subresources and unsupported methods are rejected before authentication.
+- The bucket names `health` and `ready` are reserved for health checks.
+- A host `NAME.domain` with an invalid bucket name is `400 InvalidBucketName`.
+- Canned ACLs are validated, stored and returned, but grant no access. Other grants are
+  `501 NotImplemented`. `BucketOwnerEnforced` rejects ACLs.
 - `If-None-Match` with an entity tag on a write is honoured. A conditional delete of a key that does
   not exist is 204 and leaves no delete marker.
-- A condition that a request is not judged by (`If-Unmodified-Since` on a write, `If-None-Match`
+- An unsupported condition (`If-Unmodified-Since` on a write, `If-None-Match`
   on a delete) is `501 NotImplemented`, and nothing happens.
 - `x-amz-tagging` on a write needs `s3:PutObjectTagging` too, and `x-amz-acl` `s3:PutObjectAcl`
-  unless it says `private`. A copy that takes tags along needs `s3:PutObjectTagging`, and
+  unless it says `private`. A copy that includes tags needs `s3:PutObjectTagging`, and
   `s3:GetObjectTagging` for its source.
 - A part number beyond the last part is `416 InvalidPartNumber`. GetObject counts the parts that
   were completed; GetObjectAttributes shows the numbers they were uploaded with.
-- Storage classes are kept and shown; objects of every class are read at once.
+- Storage classes are stored and returned; objects of every class are readable immediately.
 - Metadata and other stored header values come back byte for byte as they were sent.
-- What cannot be parsed as HTTP is `400 BadRequest`, and the connection ends; so it does behind
-  `400 RequestHeaderSectionTooLarge` when a head has over 64 KiB or 200 fields. HTTP/1.1 without
-  Host, or any request with two, is `400 InvalidRequest`.
-- Path and query may hold UTF-8 that is not percent-encoded, signed as it is or encoded; bytes
-  that are no UTF-8 are `400 InvalidURI`. Not so in a request sent before an earlier one of its
-  connection was answered (`400 BadRequest`), in one that begins with a whole URL, or in a host.
-- The body of an operation that takes none is ignored. Up to 64 KiB of it must have the hash that
-  was signed for it (`400 XAmzContentSHA256Mismatch`); a larger one is not looked at, nor is that
-  of a GET or HEAD.
-- The end of a range may have any number of digits: what is beyond the object ends with it.
-- An empty continuation token is none. `X-Amz-Expires` out of its bounds is 403.
+- Malformed HTTP is `400 BadRequest`, and headers over 64 KiB or 200 fields are
+  `400 RequestHeaderSectionTooLarge`; both close the connection. HTTP/1.1 without Host, or any
+  request with two, is `400 InvalidRequest`.
+- The path and query may contain raw UTF-8, signed either raw or percent-encoded; invalid UTF-8 is
+  `400 InvalidURI`. Raw UTF-8 is not accepted in pipelined requests (`400 BadRequest`),
+  absolute-form targets or host names.
+- An unexpected request body is ignored. If it is at most 64 KiB and the method is not GET or HEAD,
+  it must still match its signed hash (`400 XAmzContentSHA256Mismatch`).
+- The end of a range may have any number of digits, and is clamped to the object's size.
+- An empty continuation token is ignored. An out-of-range `X-Amz-Expires` is 403.
 - In `x-amz-copy-source` a bare `+` is a space; in a path it is a plus sign.
 - A copy shares the bytes of its source where both have the same storage policy: the ETag stays,
   also that of a multipart object.

@@ -164,7 +164,7 @@ def header(name: bytes, value: str) -> Header:
 def check_value(raw: bytes) -> bytes:
     """The one judge of header values: no CR, LF or NUL leaves this server inside one."""
     if _CR in raw or _LF in raw or _NUL in raw:
-        raise InvalidRequest("A header value holds a line break.")
+        raise InvalidRequest("A header value contains a line break.")
     return raw
 
 

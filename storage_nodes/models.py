@@ -48,8 +48,10 @@ class Node(models.Model):
     name = models.TextField(unique=True)
     zone = models.ForeignKey(Zone, on_delete=models.PROTECT)
     address = models.TextField(help_text="HTTP address for other hosts")
-    socket = models.TextField(null=True, blank=True, help_text="Unix socket for its own host")
-    host = models.TextField(db_default="", help_text="Which machine it runs on, as it says itself")
+    socket = models.TextField(
+        null=True, blank=True, help_text="Unix socket for clients on the same host"
+    )
+    host = models.TextField(db_default="", help_text="Host identifier reported by the node")
     state = models.TextField(choices=State.choices, db_default="up")
     last_seen = models.DateTimeField(null=True)
 
@@ -84,12 +86,14 @@ class Drive(models.Model):
     weight = models.FloatField(db_default=1.0)
     state = models.TextField(choices=State.choices, db_default="active")
     draining = models.BooleanField(
-        db_default=False, help_text="Being emptied; remembered while the drive is gone or fenced"
+        db_default=False, help_text="Being drained; stays set while the drive is gone or fenced"
     )
     reason = models.TextField(db_default="", blank=True, help_text="Why it is gone or fenced")
     size_bytes = models.BigIntegerField(db_default=0)
     free_bytes = models.BigIntegerField(db_default=0)
-    device = models.BigIntegerField(null=True, help_text="st_dev: equal ones share their fate")
+    device = models.BigIntegerField(
+        null=True, help_text="st_dev; drives with the same value share a file system"
+    )
     gone_since = models.DateTimeField(null=True, blank=True)
     last_seen = models.DateTimeField(null=True)
 

@@ -74,7 +74,7 @@ def policy(name: str) -> StoragePolicy:
         read = int(match[3]) if match[3] else copies + 1 - write
         return _checked_replicated(name, copies, write, read)
     raise InvalidArgument(
-        "A storage policy is called ec-K-M, rep-N or rep-N-W-R, as in ec-6-3 or rep-3.",
+        "A storage policy must be ec-K-M, rep-N or rep-N-W-R, as in ec-6-3 or rep-3.",
         storage_policy=name,
     )
 
@@ -101,7 +101,7 @@ def _coded(name: str, needed: int, parity: int) -> StoragePolicy:
 def _checked_replicated(name: str, copies: int, write: int, read: int) -> StoragePolicy:
     if copies > MAX_WIDTH or not write <= copies or not read <= copies or write + read <= copies:
         raise InvalidArgument(
-            f"Copies are at most {MAX_WIDTH}, W and R at most N, and W + R more than N.",
+            f"N must be at most {MAX_WIDTH}, W and R at most N, and W + R greater than N.",
             storage_policy=name,
         )
     return _replicated(name, copies, write)

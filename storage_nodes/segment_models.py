@@ -36,7 +36,7 @@ class Segment(models.Model):
     storage_policy = models.TextField()
     layout = models.TextField(choices=Layout.choices)
     state = models.TextField(choices=State.choices)
-    epoch = models.IntegerField(db_default=1, help_text="Raised with every new layout")
+    epoch = models.IntegerField(db_default=1, help_text="Incremented on every layout change")
     owner = models.TextField(null=True, blank=True, help_text="The process that appends to it")
     lease_until = models.DateTimeField(null=True, blank=True)
     size = models.BigIntegerField(db_default=0, help_text="Address space in use, in bytes")
@@ -48,7 +48,9 @@ class Segment(models.Model):
     created = models.DateTimeField(db_default=Now())
     sealed_at = models.DateTimeField(null=True, blank=True)
     successor = models.UUIDField(
-        null=True, blank=True, help_text="Of a dead one: the segment its records were gathered into"
+        null=True,
+        blank=True,
+        help_text="For a dead segment, the segment its records were merged into",
     )
     changed = models.DateTimeField(db_default=Now())
 
@@ -139,7 +141,7 @@ class RetiredLayout(models.Model):
     layout = models.TextField(choices=Segment.Layout.choices)
     not_before = models.DateTimeField()
     claimed_at = models.DateTimeField(
-        null=True, blank=True, help_text="Since when its files may go at any moment"
+        null=True, blank=True, help_text="Time from which the files may be deleted"
     )
     trashed_at = models.DateTimeField(null=True, blank=True)
 

@@ -186,5 +186,5 @@ class Segments:
 def _ack(ack: str) -> Ack:
     known: dict[str, Literal["fast", "strict"]] = {"fast": "fast", "strict": "strict"}
     if ack not in known:
-        raise InvalidArgument("A bucket acknowledges `fast` or `strict`.", ack=ack)
+        raise InvalidArgument("The acknowledgement mode must be `fast` or `strict`.", ack=ack)
     return known[ack]

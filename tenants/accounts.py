@@ -47,7 +47,7 @@ def create_tenant(
     """Create a tenant with its root user and a first key (given, or made up)."""
     _check_name("tenant", name)
     if _ACCOUNT_ID.fullmatch(name):
-        raise ValidationError(f"{name!r} cannot name a tenant: it could be another's account id.")
+        raise ValidationError(f"{name!r} is not a valid tenant name: it looks like an account id.")
     if email is not None:
         check_email(email)
     check_display_name(display_name or name)
@@ -78,7 +78,7 @@ def check_email(email: str) -> None:
 def check_display_name(name: str) -> None:
     """ValidationError when it is too long for what it is shown in: each entry of every listing."""
     if len(name) > DISPLAY_NAME_MOST:
-        raise ValidationError(f"A display name has {DISPLAY_NAME_MOST} characters at most.")
+        raise ValidationError(f"A display name must be at most {DISPLAY_NAME_MOST} characters.")
 
 
 def find_tenant(name: str) -> Tenant:
@@ -176,5 +176,5 @@ def _account_id() -> str:
 def _check_name(of: str, name: str) -> None:
     if not _NAME.fullmatch(name):
         raise ValidationError(
-            f"{name!r} cannot name a {of}: 1-64 letters, digits and . _ @ - or spaces within."
+            f"{name!r} is not a valid {of} name: use 1-64 letters, digits, . _ @ - or inner spaces."
         )

@@ -49,7 +49,7 @@ class _UserForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is n
         with _refusals():
             access.compile_policy(policy)
         if "\\u0000" in json.dumps(policy):
-            raise forms.ValidationError("It holds a character the database cannot keep.")
+            raise forms.ValidationError("The value contains a character that cannot be stored.")
         return policy
 
 

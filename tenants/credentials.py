@@ -40,7 +40,7 @@ def add_key(
     secret = secret or _random(_SECRET_ALPHABET, 40)
     if not _ID.fullmatch(key_id):
         raise ValidationError(
-            "An access key id is 3 to 128 letters, digits and . _ + = @ -, nothing else."
+            "An access key id must be 3 to 128 letters, digits or . _ + = @ - characters."
         )
     sealed = _sealed(secret, key_id)
     try:
@@ -167,7 +167,7 @@ def list_keys(user: AccountUser | None = None, *, tenant: str | None = None) -> 
 def _sealed(secret: str, key_id: str) -> bytes:
     if not _MIN_SECRET <= len(secret) <= _MAX_SECRET or not secret.isprintable():
         raise ValidationError(
-            f"A secret is {_MIN_SECRET} to {_MAX_SECRET} printable characters long."
+            f"A secret must be {_MIN_SECRET} to {_MAX_SECRET} printable characters long."
         )
     return keyring().seal(secret, key_id)
 

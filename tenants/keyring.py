@@ -45,15 +45,15 @@ class Keyring:
             return
         if not self._file.exists():
             raise ConfigurationError(
-                f"The master key {self._file} is missing, and secrets are sealed under it: "
-                "put it back from its backup."
+                f"The master key {self._file} is missing, and secrets are encrypted with it:"
+                " restore it from a backup."
             )
         try:
             self.open(bytes(witness[1]), witness[0])
         except BadFormat:
             raise ConfigurationError(
-                f"{self._file} is not the master key the existing secrets are sealed under: "
-                "put the right one back from its backup."
+                f"{self._file} is not the master key the existing secrets are encrypted with:"
+                " restore that key from a backup."
             ) from None
 
 

@@ -53,7 +53,7 @@ class RowScheduler(Scheduler):
         try:
             queue_due()
         except Error as why:
-            log.warning("beat waits for the database", extra={"why": str(why)})
+            log.warning("Scheduler is waiting for the database", extra={"why": str(why)})
             connection.close()
         return TICK_S
 

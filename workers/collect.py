@@ -203,4 +203,4 @@ def _scan(drive: int, cursor: Any, here: Storage) -> Iterator[Step]:
             done, after = done + len(page), str(ShardName(*page[-1]))
             yield Step(done=done, cursor=[done, after])
     except (StoreError, OSError) as why:
-        raise NotYet(f"the drive cannot be asked: {why}", after_s=AGAIN_AFTER_S) from why
+        raise NotYet(f"the drive is unreachable: {why}", after_s=AGAIN_AFTER_S) from why

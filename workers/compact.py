@@ -107,7 +107,7 @@ def _move(group: Sequence[Sparse], here: Storage, context: Context) -> int:
         raise
     except (StoreError, OSError) as why:
         # A round that failed here would begin here again, and never come to the others.
-        log.error("segments are not compacted", extra={"policy": wanted.name, "why": str(why)})
+        log.error("Segments skipped by compaction", extra={"policy": wanted.name, "why": str(why)})
         return 0
     return len(taken) if moved else 0
 
@@ -130,6 +130,6 @@ def _take(segment_id: UUID, gathering: Gathering, here: Storage) -> SegmentRow |
         enqueue(REPAIR, str(row.id))
         return None
     except ShardCorrupt as why:
-        log.error("a segment is not compacted", extra={"segment": str(row.id), "why": str(why)})
+        log.error("Segment skipped by compaction", extra={"segment": str(row.id), "why": str(why)})
         return None
     return row

@@ -87,7 +87,7 @@ class Dispatcher:
             lease_s=max(each.lease_s for each in FAMILIES.values()),
         )
         if put_off:
-            log.warning("the clock was put back; jobs were to wait", extra={"jobs": put_off})
+            log.warning("Clock moved backwards; jobs rescheduled", extra={"jobs": put_off})
         lost = statements.rows(
             queries.RESEND,
             families=self._families,
@@ -95,7 +95,7 @@ class Dispatcher:
             after_s=config().jobs.sweep_after_s,
         )
         if lost:
-            log.warning("jobs sent again", extra={"jobs": len(lost)})
+            log.warning("Jobs redelivered", extra={"jobs": len(lost)})
         return self._publish(lost)
 
     def _publish(self, taken: list[tuple[Any, ...]]) -> int:
@@ -127,7 +127,7 @@ def run(stop: threading.Event, dispatcher: Dispatcher | None = None) -> None:
                 gauges.keep()
                 _wait_for_notice(config().jobs.poll_s)
         except Exception as why:
-            log.warning("dispatcher starts over", extra={"why": f"{type(why).__name__}: {why}"})
+            log.warning("Dispatcher restarting", extra={"why": f"{type(why).__name__}: {why}"})
             connection.close()
             stop.wait(RETRY_AFTER_S)
     connection.close()

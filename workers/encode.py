@@ -41,10 +41,10 @@ COPIES_AFTER_S = 60.0
 GATHERER_HAS_S = 120.0
 STAND_BACK_S = 5.0
 # An attempt was in vain because the segment is not what was read; the next reads it anew.
-CHANGED = "the segment has changed meanwhile"
+CHANGED = "the segment was modified concurrently"
 CHANGED_AFTER_S = 1.0
 MOST_SOURCES = 64
-UNREADABLE = "a record can be read from no copy of the segment"
+UNREADABLE = "a record is unreadable in every copy of the segment"
 
 CLAIMED = declare("encode.claimed", point="C12", doc="the job is claimed, nothing written")
 VERIFIED = declare("encode.verified", point="C12", doc="every shard verified, layout not swapped")
@@ -165,7 +165,7 @@ def _with_neighbours(row: SegmentRow) -> list[SegmentRow]:
         return [row]
     first = neighbours[0]
     if first.id != row.id and not _has_waited(first):
-        raise NotYet(f"is gathered with {first.id}", after_s=STAND_BACK_S)
+        raise NotYet(f"being merged with {first.id}", after_s=STAND_BACK_S)
     chosen: list[SegmentRow] = []
     size = extents = 0
     for each in [row, *(each for each in neighbours if each.id != row.id)]:
@@ -186,8 +186,6 @@ def _has_waited(row: SegmentRow) -> bool:
 def _drives(segment_id: UUID, wanted: StoragePolicy, here: Storage) -> list[int]:
     drives = targets.drives_for(segment_id, wanted, here)
     if len(drives) < wanted.width:
-        reason = (
-            f"{wanted.name} needs {wanted.width} drives that take writes, there are {len(drives)}"
-        )
+        reason = f"{wanted.name} needs {wanted.width} writable drives, found {len(drives)}"
         raise NotYet(reason, after_s=DRIVES_AFTER_S)
     return drives

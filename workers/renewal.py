@@ -77,7 +77,9 @@ class Renewals:
             lease.renew()
         except Error as why:
             # The lease counts itself out when its time has passed; until then this is tried again.
-            log.warning("lease not renewed", extra={"job": str(lease.job_id), "why": str(why)})
+            log.warning(
+                "Job lease renewal failed", extra={"job": str(lease.job_id), "why": str(why)}
+            )
             connection.close()
 
 

@@ -39,9 +39,9 @@ from workers.storage import Storage, run, storage
 # How long until a segment is looked at again that could not be made whole now.
 AGAIN_AFTER_S = 15.0
 # It is not what was read, and is read anew.
-CHANGED = "the segment has changed meanwhile"
+CHANGED = "the segment was modified concurrently"
 CHANGED_AFTER_S = 1.0
-UNREADABLE = "a record can be read from no copy of the segment"
+UNREADABLE = "a record is unreadable in every copy of the segment"
 
 CLAIMED = declare("repair.claimed", point="C14", doc="a lost shard is known, nothing written")
 COPIED = declare(
@@ -114,7 +114,7 @@ def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
         if len(restored.indexes) < len(targets):
             raise NotYet(UNREADABLE, after_s=AGAIN_AFTER_S)
     if health.unknown:
-        silent = f"{counted(len(health.unknown), 'shard')} out of reach"
+        silent = f"{counted(len(health.unknown), 'shard')} unreachable"
         raise NotYet(silent, after_s=AGAIN_AFTER_S)
     if len(targets) < total:
         waiting = f"{counted(total - len(targets), 'shard')} waiting for a drive"

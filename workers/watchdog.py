@@ -75,6 +75,6 @@ def _look(families: list[str]) -> None:
             oldest_s = None
         busy = bool(state.active_requests) or bool(state.reserved_requests)
         if watch.is_deaf(now=clock.monotonic(), busy=busy, oldest_s=oldest_s):
-            log.error("this worker hears nothing of its queues and ends", extra={"s": oldest_s})
+            log.error("Celery consumer stalled; exiting", extra={"s": oldest_s})
             os.kill(os.getpid(), signal.SIGTERM)
             return

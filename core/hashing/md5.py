@@ -107,7 +107,7 @@ class Kernel:
         self.advance([(md5, [body[300:]], True) for md5, body in zip(found, bodies, strict=True)])
         for md5, body in zip(found, bodies, strict=True):
             if md5.digest() != hashlib.md5(body, usedforsecurity=False).digest():
-                raise Unusable("the code computes something else")
+                raise Unusable("the compiled code failed its self-test")
 
 
 def kernel() -> Kernel:
@@ -129,11 +129,13 @@ def kernel() -> Kernel:
         raise Unusable(f"the compiler did not run: {why}") from why
     if compiled.returncode:
         complaint = compiled.stderr.decode(errors="replace").strip()
-        raise Unusable(complaint.rpartition("\n")[2] or f"the compiler ended {compiled.returncode}")
+        raise Unusable(
+            complaint.rpartition("\n")[2] or f"the compiler exited with code {compiled.returncode}"
+        )
     # Some site's customization may write to every process's output: that must not be run.
     digest, code = compiled.stdout[:_DIGEST], compiled.stdout[_DIGEST:]
     if not code or hashlib.sha256(code).digest() != digest:
-        raise Unusable("something else than code came from the compiler")
+        raise Unusable("the compiler's output is invalid")
     return Kernel(code)
 
 

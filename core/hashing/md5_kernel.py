@@ -49,7 +49,7 @@ def machine_code() -> bytes:
     # A section can be asked only until the next one is.
     sections: dict[bytes, bytes] = {one.name(): one.data() for one in compiled.sections()}
     if b".rela.text" in sections:
-        raise Unusable("the code refers to something outside itself")
+        raise Unusable("the compiled code has external references")
     return sections[b".text"]
 
 

@@ -63,7 +63,7 @@ class Hands:
         impatience while something is overdue.
         """
         if self._is_closed:
-            raise RuntimeError("these threads have been let go")
+            raise RuntimeError("the thread pool is shut down")
         if self._patience is not None and self._overdue:
             raise self._patience.error()
         if self._loop is None:

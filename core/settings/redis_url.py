@@ -143,7 +143,9 @@ def _validated_scheme(url: str) -> str:
             "REDIS_URL: invalid host or port; percent-encode / ? # [ ] in a password"
         ) from None
     if parts.scheme not in ("redis", "rediss", "unix"):
-        raise ConfigurationError("REDIS_URL is none of redis://HOST, rediss://HOST, unix:///PATH")
+        raise ConfigurationError(
+            "REDIS_URL must be one of redis://HOST, rediss://HOST, unix:///PATH"
+        )
     if parts.scheme == "unix":
         if parts.hostname or not parts.path:
             raise ConfigurationError("REDIS_URL: write a socket as unix:///ABSOLUTE/PATH")

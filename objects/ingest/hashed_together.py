@@ -128,4 +128,4 @@ class Together:
         try:
             self._kernel = await asyncio.get_running_loop().run_in_executor(self._threads, kernel)
         except (Unusable, OSError) as why:
-            log.info("MD5s are computed one by one", extra={"why": str(why)})
+            log.info("Multi-buffer MD5 is unavailable", extra={"why": str(why)})

@@ -29,9 +29,9 @@ class Unanswered(MiddlewareMixin):
 
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:
         if isinstance(exception, DataError):
-            return _say(400, "The database knows no such value.")
+            return _say(400, "The request contains an invalid value.")
         if isinstance(exception.__cause__, QueryCanceled):
-            return _say(503, "This took too long. Ask for less, or try again later.")
+            return _say(503, "The query timed out. Narrow it or try again later.")
         return None
 
 

@@ -68,7 +68,7 @@ def _sentence(why: OSError) -> str:
     if why.errno == errno.ENOSPC:
         return f"The disk of {config().home} is full."
     where = f" ({why.filename})" if why.filename else ""
-    return f"The operating system refuses: {why.strerror}{where}."
+    return f"Operating system error: {why.strerror}{where}."
 
 
 if __name__ == "__main__":

@@ -127,7 +127,7 @@ class Child:
                 log.seek(self.log_offset)
                 lines = log.read().decode(errors="replace").strip().splitlines()
         except OSError:
-            return "nothing; it left no log"
+            return "(no log output)"
         errors = [line for line in lines if _ERROR.search(line)]
         return _plainly((_exceptions(lines) or errors or lines or ["nothing"])[-1])
 

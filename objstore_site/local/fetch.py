@@ -38,7 +38,7 @@ def main(place: str, *packages: str) -> str:
                 complete(directory).write_text("\n".join(packages) + "\n")
     except Exception as why:  # the library's errors have no base of their own
         lines = str(why).splitlines() or [type(why).__name__]
-        return f"{CHANNEL} gives none: {lines[0]}"
+        return f"download from {CHANNEL} failed: {lines[0]}"
     return ""
 
 

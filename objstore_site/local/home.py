@@ -96,7 +96,7 @@ class Home:
             pid = os.pread(descriptor, 32, 0).decode().strip() or "unknown"
             os.close(descriptor)
             raise Complaint(
-                f"A store of {self.path} already runs (process {pid}). Stop it, or set"
+                f"A store is already running in {self.path} (process {pid}). Stop it, or set"
                 " OBJSTORE_HOME and other ports to run a second one."
             ) from None
         os.ftruncate(descriptor, 0)
@@ -112,5 +112,5 @@ class Home:
         short.mkdir(mode=0o711, exist_ok=True)
         found = short.lstat()
         if found.st_uid != os.geteuid() or not stat.S_ISDIR(found.st_mode):
-            raise Complaint(f"{short} belongs to somebody else; set OBJSTORE_HOME to a short path.")
+            raise Complaint(f"{short} belongs to another user; set OBJSTORE_HOME to a short path.")
         return short

@@ -29,9 +29,9 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     for number, drives in layout.items():
         if registration.is_elsewhere(f"node-{number}", drives):
             raise CommandError(
-                f"The database knows node-{number} with other drives. Name those drives or, if it"
-                " belongs to another home, give this one a database of its own or add its node"
-                " with `objstore cluster register`."
+                f"node-{number} is registered with other drives. Specify those drives or, if"
+                " it belongs to another home, use a separate database or add this node with"
+                " `objstore cluster register`."
             )
     if paths:
         _refuse_omitted_drives(paths, config)
@@ -83,6 +83,6 @@ def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
     moved = Drive.objects.filter(uuid__in=list(_drive_ids(paths, config)))
     if omitted := _paths_in_use() - set(paths) - {Path(drive.path) for drive in moved}:
         raise CommandError(
-            f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or none;"
-            " to give one up, run `objstore drive remove` first."
+            f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or"
+            " none; to remove one, run `objstore drive remove` first."
         )

@@ -25,9 +25,9 @@ def refuse_taken_ports(config: Config) -> None:
     seen: dict[int, str] = {}
     for variable, host, port in ports(config):
         if not 0 < port < 65536:
-            raise Complaint(f"{variable} asks for port {port}, which there is not.")
+            raise Complaint(f"{variable} requires port {port}, which is out of range.")
         if port in seen:
-            raise Complaint(f"{variable} and {seen[port]} both ask for port {port}.")
+            raise Complaint(f"{variable} and {seen[port]} both use port {port}.")
         seen[port] = variable
         why = _why_not(host, port)
         if why:
@@ -52,7 +52,7 @@ def _holder(port: int) -> str | None:
     try:
         for one in psutil.net_connections("tcp"):
             if one.status == psutil.CONN_LISTEN and one.laddr.port == port and one.pid:
-                return f"{psutil.Process(one.pid).name()} (process {one.pid}) listens there"
+                return f"{psutil.Process(one.pid).name()} (process {one.pid}) is listening on it"
     except (psutil.Error, OSError):
         pass
     return None

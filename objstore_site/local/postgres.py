@@ -95,7 +95,7 @@ class EmbeddedPostgres:
                 self.process = self.postmaster() or self._launch(account)
             return self._answers()
 
-        wait_until(answers, what="PostgreSQL to answer", timeout_s=timeout_s)
+        wait_until(answers, what="PostgreSQL to start", timeout_s=timeout_s)
 
     def postmaster(self) -> psutil.Process | None:
         """The living postmaster of this data directory, whoever started it."""
@@ -202,7 +202,7 @@ class EmbeddedPostgres:
             return "no log was kept"
         lines = self.log.read_text(errors="replace").strip().splitlines()
         fatal = [line for line in lines if "FATAL" in line]
-        return (fatal or lines or ["it said nothing"])[-1]
+        return (fatal or lines or ["the log is empty"])[-1]
 
 
 def is_alive(server: psutil.Process | subprocess.Popen[bytes] | None) -> bool:

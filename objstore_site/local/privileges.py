@@ -120,8 +120,8 @@ def _passing_capability() -> int:
         if held & (1 << capability):
             return capability
     raise PermissionError(
-        f"the account {ACCOUNT} cannot enter the directories above this store, and root here may"
-        " not let it pass; put the clone and OBJSTORE_HOME where other users may enter"
+        f"the account {ACCOUNT} cannot access the store's parent directories; move the"
+        " checkout and OBJSTORE_HOME to a location that other users can access"
     )
 
 

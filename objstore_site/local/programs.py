@@ -46,7 +46,7 @@ def postgresql(major: int | None) -> Path:
         if not why:
             return FETCHED / "bin"
     else:
-        why = f"version {major} made its database"
+        why = f"its database was created by version {major}"
     found = _machines_postgresql()
     if found and (major is None or major in found):
         return found[major or max(found)]
@@ -91,7 +91,7 @@ def fetch(directory: Path, packages: Sequence[str]) -> str:
                 cwd=REPOSITORY,
             )
         except subprocess.TimeoutExpired:
-            return f"{CHANNEL} takes too long"
+            return f"{CHANNEL} timed out"
         # What it left counts: the library's threads may crash it when all is done, or before.
         if are_fetched(directory, packages):
             return ""

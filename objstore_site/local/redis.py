@@ -44,7 +44,7 @@ class EmbeddedRedis:
                 self.process = self.survivor() or self._launch()
             return self._answers()
 
-        wait_until(answers, what="Redis to answer", timeout_s=timeout_s)
+        wait_until(answers, what="Redis to start", timeout_s=timeout_s)
 
     def survivor(self) -> psutil.Process | None:
         """The living redis-server of this directory, whoever started it."""

@@ -122,7 +122,7 @@ class Runner:
     def _end_orphans(self) -> None:
         ended = marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
         if ended:
-            self.terminal.say(f"Ended processes that an earlier run left behind: {len(ended)}.")
+            self.terminal.say(f"Stopped processes left over from an earlier run: {len(ended)}.")
 
     def _launch(self, children: list[Child]) -> None:
         for child in children:
@@ -135,11 +135,11 @@ class Runner:
         try:
             code = preparing.process.wait(READY_WITHIN_S)
         except subprocess.TimeoutExpired:
-            raise Complaint("Preparing the database takes too long; see prepare.log.") from None
+            raise Complaint("Preparing the database timed out; see prepare.log.") from None
         self.children.remove(preparing)
         if code != 0:
             raise Complaint(f"The database cannot be prepared: {preparing.last_words()}")
-        self.terminal.step("database", "migrated; nodes, drives and key are known")
+        self.terminal.step("database", "migrated; nodes, drives and access key registered")
 
     def _wait_until_ready(self) -> None:
         deadline = monotonic() + READY_WITHIN_S
@@ -149,7 +149,7 @@ class Runner:
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             if monotonic() > deadline:
-                raise Complaint(f"The gateway does not get ready: {reason}.")
+                raise Complaint(f"The gateway did not become ready: {reason}.")
             waited = int(monotonic() - deadline + READY_WITHIN_S) // 5
             if waited > said:
                 said = waited
@@ -159,7 +159,7 @@ class Runner:
     def _give_up_on_the_hopeless(self) -> None:
         for child in self.children:
             if child.deaths >= DEATHS_BEFORE_READY:
-                raise Complaint(f"{child.name} does not stay up. It said: {child.last_words()}")
+                raise Complaint(f"{child.name} keeps exiting. Last output: {child.last_words()}")
 
     def _supervise(self) -> None:
         while not self._stops:
@@ -167,7 +167,7 @@ class Runner:
             for child in self.children:
                 child.shorten_log()
                 for pid in child.lost_workers():
-                    self.terminal.step(child.name, f"worker {pid} died; it starts another")
+                    self.terminal.step(child.name, f"worker {pid} died; restarting")
             for name in ("postgresql", "redis"):
                 shorten(self.home.logs / f"{name}.log")
             self._sleep(LOOK_EVERY_S)
@@ -177,20 +177,20 @@ class Runner:
             how = child.death()
             if how is not None:
                 wait = child.start_again_at - monotonic()
-                self.terminal.step(child.name, f"died ({how}); starts again in {wait:.1f} s")
+                self.terminal.step(child.name, f"died ({how}); restarting in {wait:.1f} s")
             if child.is_due():
                 child.start()
-                self.terminal.step(child.name, "started again")
+                self.terminal.step(child.name, "restarted")
         assert self.servers is not None
         for name in self._failing_softly(self.servers.start_again):
-            self.terminal.step(name, "died; it runs again")
+            self.terminal.step(name, "died; restarted")
 
     def _failing_softly(self, start_again: Callable[[], list[str]]) -> list[str]:
         """A server that will not start now is tried again at the next look."""
         try:
             return start_again()
         except (RuntimeError, OSError) as why:
-            self.terminal.step("servers", f"cannot be started again yet: {why}")
+            self.terminal.step("servers", f"cannot be restarted yet: {why}")
             self._sleep(2.0)
             return []
 
@@ -266,4 +266,4 @@ def _unready(url: str) -> str:
     except urllib.error.HTTPError as refusal:
         return refusal.read(1000).decode(errors="replace")
     except OSError:
-        return "it does not answer yet"
+        return "no response yet"

@@ -56,7 +56,7 @@ class Terminal:
         if "OBJSTORE_HOME" in config.explicit:
             manage += f" --home {shlex.quote(str(config.home))}"
         key, secret = credentials["access_key"], credentials["secret_key"]
-        no_key = f"none known here: {manage} key create --tenant {cluster.tenant}"
+        no_key = f"unknown; create one with {manage} key create --tenant {cluster.tenant}"
         login = f"AWS_ACCESS_KEY_ID={shlex.quote(key or '...')} AWS_SECRET_ACCESS_KEY={shlex.quote(secret or '...')}"
         self._line(
             f"""

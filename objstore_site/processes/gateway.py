@@ -143,7 +143,7 @@ class _Parent:
             self._stop()
             return
         told = {"worker": pid, "code": code, "again_after_s": wait}
-        log.warning("a gateway worker ended", extra=told)
+        log.warning("Gateway worker exited", extra=told)
 
     def _start(self, worker: _Worker) -> None:
         parent = os.getpid()
@@ -238,6 +238,9 @@ async def _serve(config: Config, listener: socket.socket, application: Any) -> i
     try:
         await asyncio.wait_for(connections.stop(), STOP_WITHIN_S)
     except TimeoutError:
-        log.warning("requests were cut off", extra={"connections": len(connections.open)})
+        log.warning(
+            "Shutdown timed out; aborting active requests",
+            extra={"connections": len(connections.open)},
+        )
     await application.close()
     return 0

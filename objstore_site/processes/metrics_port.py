@@ -40,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
         elif path == "/ready":
             self._answer(*ask_gateway())
         else:
-            self._answer(404, "Not here.\n")
+            self._answer(404, "Not found.\n")
 
     do_HEAD = do_GET
 
@@ -66,7 +66,7 @@ def ask_gateway() -> tuple[int, str]:
     except urllib.error.HTTPError as refused:
         return refused.code, refused.read().decode(errors="replace")
     except OSError as why:
-        return 503, f"The gateway does not answer: {why}\n"
+        return 503, f"The gateway is unreachable: {why}\n"
 
 
 def main() -> None:

@@ -87,14 +87,15 @@ def refuse_absent_redis(config: Config) -> None:
         with RedisAddress.parse(config.redis.url).client(timeout_s=timeout_s) as client:
             client.ping()
     except (RedisError, OSError) as why:
-        raise ConfigurationError(f"Redis does not answer: {why}") from why
+        raise ConfigurationError(f"Redis is unreachable: {why}") from why
 
 
 def refuse_unsafe_database(config: Config) -> None:
     """Raise `ConfigurationError` in one sentence when this PostgreSQL cannot keep the promise."""
     if not config.database.url:
         raise ConfigurationError(
-            f"there is no DATABASE_URL, and no store runs in {config.home} (`make run` starts one)"
+            f"DATABASE_URL is not set, and no store is running in {config.home} (`make run`"
+            " starts one)"
         )
     try:
         with _connect(config) as first, _connect(config) as second:
@@ -110,7 +111,7 @@ def refuse_unsafe_database(config: Config) -> None:
         if "unsupported startup parameter" in str(why):
             raise ConfigurationError(f"this PostgreSQL cannot be used: {_POOLED}") from why
         raise ConfigurationError(
-            f"the database does not answer: {str(why).strip().splitlines()[0]}"
+            f"the database is unreachable: {str(why).strip().splitlines()[0]}"
         ) from why
     if problems:
         raise ConfigurationError("this PostgreSQL cannot be used: " + "; ".join(problems))
@@ -157,8 +158,8 @@ def _problems(found: dict[str, str], needed: int) -> list[str]:
     ]
     if found["default_transaction_isolation"] != ISOLATION:
         problems.append(
-            f"default_transaction_isolation is {found['default_transaction_isolation']}, and what"
-            f" is correct only under {ISOLATION} could lose acknowledged writes"
+            f"default_transaction_isolation is {found['default_transaction_isolation']}, but"
+            f" must be {ISOLATION} to avoid losing acknowledged writes"
         )
     if int(found["server_version_num"]) < 140000:
         problems.append("it is older than version 14")

@@ -22,6 +22,6 @@ def refuse_unusable_settings(config: Config) -> None:
     largest = min(coding.inline_from, LARGEST_PACKED)
     if largest > coding.segment_size - MOST_BESIDE_PAYLOAD:
         raise ConfigurationError(
-            f"OBJSTORE_CODING_SEGMENT_SIZE={coding.segment_size}: a segment must have room for the"
-            f" largest body that is packed, {largest} bytes (OBJSTORE_CODING_INLINE_FROM)"
+            f"OBJSTORE_CODING_SEGMENT_SIZE={coding.segment_size}: a segment must fit the"
+            f" largest packed object, {largest} bytes (OBJSTORE_CODING_INLINE_FROM)"
         )

@@ -98,7 +98,9 @@ class Connections:
         now = one.loop.time()
         if now - self._told_at >= _TELL_EVERY_S:
             self._told_at = now
-            log.warning("connections are refused", extra={"open": self._most})
+            log.warning(
+                "Connection limit reached; rejecting connections", extra={"open": self._most}
+            )
 
     def gone(self, one: Connection) -> None:
         """A connection has ended."""

@@ -108,7 +108,7 @@ class Exchange:
         try:
             await application(self.scope, self.receive, self.send)
         except Exception:
-            log.exception("the application failed")
+            log.exception("Unhandled error in request")
         if connection.answering is self:
             connection.transport.abort()
             connection.over(self)

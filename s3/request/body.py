@@ -94,7 +94,7 @@ class Incoming:
             if self._left is not None:
                 self._left -= len(piece)
                 if self._left < 0:
-                    raise IncompleteBody("More bytes came than Content-Length announced.")
+                    raise IncompleteBody("The body is longer than Content-Length.")
                 # The HTTP layer ends the body there; asking it once more would only cost time.
                 self._over = self._left == 0
             if not self._over and not event.get("more_body"):

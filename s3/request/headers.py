@@ -39,7 +39,7 @@ def read(call: Call, limit: int) -> frozenset[str]:
     if sum(map(len, headers.values())) > limit:
         raise RequestHeaderSectionTooLarge(max_header_size_allowed=limit)
     if repeated and not repeated.isdisjoint(_ONCE):
-        raise InvalidRequest("A header that may come once came more than once.")
+        raise InvalidRequest("A single-valued header was sent more than once.")
     return repeated
 
 

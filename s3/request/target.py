@@ -78,7 +78,7 @@ def bucket_of_arn(raw_path: bytes) -> str:
     """The bucket whose tags S3 Control is asked for: `arn:aws:s3:::NAME`, or `...:bucket/NAME`."""
     arn = decode(raw_path.removeprefix(CONTROL_TAGS)).split(":", 5)
     if len(arn) != 6 or arn[0] != "arn" or arn[2] != "s3":
-        raise InvalidArgument("The resource is no bucket's ARN.", argument_name="resourceArn")
+        raise InvalidArgument("The resource is not a bucket ARN.", argument_name="resourceArn")
     return check_bucket_name(arn[5].removeprefix("bucket/"))
 
 

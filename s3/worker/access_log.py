@@ -167,7 +167,7 @@ def _gap(lines: int) -> bytes:
     line = {
         "time": _time(clock.timestamp()),
         "level": "warning",
-        "msg": "requests are missing here: the log was not read, or not written, fast enough",
+        "msg": "Access log buffer is full; entries were dropped",
         "lines": lines,
     }
     return orjson.dumps(line, option=orjson.OPT_APPEND_NEWLINE)

@@ -67,7 +67,7 @@ class Readiness:
         except ConfigurationError:
             return "the master key is missing or wrong"
         except (StoreError, psycopg.Error, TimeoutError):
-            return "the database does not answer"
+            return "the database is unreachable"
         if drives < needed:
             return f"{counted(drives, 'drive')} active, {needed} needed"
         reachable = await self._store.segments.count_reachable(needed)
@@ -82,5 +82,5 @@ class Readiness:
             async with asyncio.timeout(self._answer_within_s):
                 await self._redis.ping()
         except (RedisError, OSError, TimeoutError):
-            return "Redis does not answer"
+            return "Redis is unreachable"
         return ""

@@ -119,7 +119,7 @@ class Health:
         try:
             return await way.drives(node.name)
         except StoreError as error:
-            log.debug("node silent", extra={"node": node.name, "why": str(error)})
+            log.debug("Node health check failed", extra={"node": node.name, "why": str(error)})
             return None
 
     async def _write_down(self, node: _Node, answer: Any | None) -> None:
@@ -135,12 +135,14 @@ class Health:
             if uuid in present:
                 self._away_since.pop(drive_id, None)
         away = [drive_id for uuid, drive_id in node.drives.items() if uuid not in present]
-        await self._give_up(away, self._gone_after_s, "Its node does not find its identity.")
+        await self._give_up(
+            away, self._gone_after_s, "The node cannot find the drive's identity file."
+        )
 
     def _hear_nobody(self, nodes: list[_Node]) -> None:
         """Gateways may reach them all the same. What is known of silences starts over."""
         if not self._is_deaf:
-            log.warning("no node answers: their states stay as they are")
+            log.warning("All nodes are unreachable; leaving their states unchanged")
         self._is_deaf = True
         self._away_since.clear()
         for node in nodes:
@@ -162,7 +164,7 @@ class Health:
             self._away_since.pop(drive_id, None)
         since = self._silent_since.setdefault(node.id, monotonic())
         if monotonic() - since >= self._gone_after_s * NODE_PATIENCE:
-            await self._mark_gone(list(node.drives.values()), "Its node does not answer.")
+            await self._mark_gone(list(node.drives.values()), "The drive's node is unreachable.")
 
     async def _give_up(self, away: list[int], after_s: float, why: str) -> None:
         moment = monotonic()
@@ -178,7 +180,7 @@ class Health:
             return
         gone = await self._lanes.fetch(MISC, _GONE, (due, why), writes=True)
         for (drive_id,) in gone:
-            log.warning("drive given up", extra={"drive": drive_id, "why": why})
+            log.warning("Drive marked as gone", extra={"drive": drive_id, "why": why})
 
     async def _owe_repairs(self) -> None:
         """Go on where the last round stopped, for a moment."""
@@ -208,7 +210,7 @@ async def _run(stop: threading.Event, settings: Config) -> None:
         try:
             await _watch(stop, settings)
         except Exception:
-            log.exception("health starts over")
+            log.exception("Health monitor restarting")
             await asyncio.sleep(_RETRY_S)
 
 
@@ -222,7 +224,7 @@ async def _watch(stop: threading.Event, settings: Config) -> None:
             try:
                 await health.round()
             except (StoreError, psycopg.Error) as error:
-                log.warning("health round failed", extra={"why": str(error)})
+                log.warning("Health check failed", extra={"why": str(error)})
                 await asyncio.sleep(_RETRY_S)
             rest = settings.nodes.poll_s - (monotonic() - started)
             await asyncio.sleep(max(_PAUSE_S, rest))

@@ -189,7 +189,7 @@ class Inventory:
             try:
                 await self.refresh()
             except (StoreError, psycopg.Error) as error:
-                log.warning("drives not refreshed", extra={"why": str(error)})
+                log.warning("Drive inventory refresh failed", extra={"why": str(error)})
 
 
 class _Routes:

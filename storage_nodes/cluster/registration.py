@@ -63,7 +63,9 @@ def register_node(
     )
     for path in paths:
         if must_exist and str(path) not in known and not path.is_dir():
-            raise ConfigurationError(f"{path} is no directory. Mount the disk there, or make it.")
+            raise ConfigurationError(
+                f"{path} is not a directory. Mount the disk there, or create it."
+            )
     cluster = load_or_create(config().nodes.key_file).cluster
     identities = {
         path: _identity(path, cluster, may_format=str(path) not in known) for path in paths
@@ -106,7 +108,9 @@ def _check_address(address: str) -> None:
     except ValueError:
         is_address = False
     if not is_address or address.rstrip("/") != f"{parts.scheme}://{parts.netloc}":
-        raise ConfigurationError(f"{address!r} is no address of a node: http://HOST:PORT.")
+        raise ConfigurationError(
+            f"{address!r} is not a valid node address; expected http://HOST:PORT."
+        )
 
 
 def _identity(path: Path, cluster: UUID, *, may_format: bool) -> Identity | None:
@@ -136,8 +140,8 @@ def _refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
     for path in found.values():
         if any((path / JOURNAL).glob("*")) or any((path / SHARDS).glob("??/??/*")):
             raise ConfigurationError(
-                f"{path} holds data of which this database knows nothing. If the database was lost,"
-                " make it anew from the drives: manage.py rebuild. If the data may go, empty the"
+                f"{path} contains data unknown to this database. If the database was lost,"
+                " restore it with manage.py rebuild. To discard the data, empty the"
                 " directory."
             )
 

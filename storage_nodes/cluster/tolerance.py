@@ -107,11 +107,14 @@ def _reason(
         return "There is no redundancy: losing a drive loses the data on it."
     if disks == 1:
         return (
-            f"All {count} drives share one physical disk: the loss of drives as directories is"
-            " survived, the loss of that disk is not."
+            f"All {count} drives share one physical disk: data survives the loss of drive"
+            " directories, but not of that disk."
         )
     if kinds["disks"] < kinds["drives"]:
         return f"The {count} drives share {disks} physical disks: one may hold several shards."
     if kinds["zones"] == 0:
-        return f"With {zones} zone{'s' * (zones > 1)} one zone holds more shards than may be lost."
-    return f"Every shard of a segment is on a disk of its own, spread over {zones} zones."
+        return (
+            f"With {zones} zone{'s' * (zones > 1)} one zone holds more shards than the policy can"
+            " lose."
+        )
+    return f"Every shard of a segment is on a separate disk, spread over {zones} zones."

@@ -191,8 +191,8 @@ def parse_record(record: Buffer, segment: UUID, position: int) -> memoryview:
     if len(view) != record_length(length) or not records.verify_header(
         view[:RECORD_HEADER], length, position
     ):
-        raise ShardCorrupt("The record's header does not verify.", segment=segment)
+        raise ShardCorrupt("The record's header failed verification.", segment=segment)
     payload = view[RECORD_HEADER : RECORD_HEADER + length]
     if not records.verify_blocks(payload, 0, view[RECORD_HEADER + length :], position):
-        raise ShardCorrupt("The record's payload does not verify.", segment=segment)
+        raise ShardCorrupt("The record's payload failed verification.", segment=segment)
     return payload

@@ -99,10 +99,10 @@ def parse_header(block: Buffer) -> ShardHeader:
     if major != MAJOR or length != HEADER_SIZE or features & ~KNOWN_FEATURES:
         raise BadFormat("The shard file is of a newer format.", major=major, features=features)
     if _CRC.unpack_from(block, _CRC_AT)[0] != crc32c(block[:_CRC_AT]):
-        raise ShardCorrupt("The shard file's header does not verify.")
+        raise ShardCorrupt("The shard file's header failed verification.")
     known_code = CODE_ID if layout == _LAYOUT_IDS["coded"] else 0
     if layout not in _LAYOUTS or (code, checksum, digest, block_size) != (known_code, 1, 1, BLOCK):
-        raise BadFormat("The shard file names an algorithm this version does not have.")
+        raise BadFormat("The shard file uses an unsupported algorithm.")
     return ShardHeader(
         cluster=UUID(bytes=cluster),
         name=ShardName(UUID(bytes=segment), epoch, index),
@@ -146,19 +146,19 @@ def parse_footer(tail: Buffer, name: ShardName, file_size: int) -> ShardFooter:
     """The footer, given the last bytes of a file: at least `footer_size` of its payload."""
     tail = bytes(tail)
     if len(tail) < TRAILER_SIZE or tail[-TRAILER_SIZE : -TRAILER_SIZE + 8] != END_MAGIC:
-        raise ShardCorrupt("The shard has no end: it is not complete.", shard=name)
+        raise ShardCorrupt("The shard is incomplete: its trailer is missing.", shard=name)
     trailer = tail[-TRAILER_SIZE:]
     if _CRC.unpack(trailer[-4:])[0] != crc32c(trailer[:-4]):
-        raise ShardCorrupt("The shard's trailer does not verify.", shard=name)
+        raise ShardCorrupt("The shard's trailer failed verification.", shard=name)
     _, blocks, _, payload_length, segment_size, digest, table_crc = _TRAILER.unpack(trailer[:-4])
     size = footer_size(payload_length)
     if file_size != HEADER_SIZE + payload_length + size or blocks * 4 + TRAILER_SIZE != size:
-        raise ShardCorrupt("The shard does not have the length it says.", shard=name)
+        raise ShardCorrupt("The shard's length differs from its recorded length.", shard=name)
     if len(tail) < size:
-        raise ValueError(f"the footer has {size} bytes, given were {len(tail)}")
+        raise ValueError(f"expected a footer of {size} bytes, got {len(tail)}")
     table = tail[-size:-TRAILER_SIZE]
     if crc32c(table, crc32c(_salt(name))) != table_crc:
-        raise ShardCorrupt("The shard's checksum table does not verify.", shard=name)
+        raise ShardCorrupt("The shard's checksum table failed verification.", shard=name)
     return ShardFooter(
         payload_length=payload_length,
         segment_size=segment_size,

@@ -67,7 +67,7 @@ async def read(
                     continue
                 if not takes_losses:
                     raise NotEnoughShards(
-                        "A record verifies in no copy of its segment.", position=position
+                        "A record is corrupt in every copy of its segment.", position=position
                     )
                 space.lost.append((position, length))
         return space

@@ -152,7 +152,7 @@ async def _verify_frame(
     if header != layout.header(index) or footer != parse_footer(
         tail, layout.name(index), reader.size
     ):
-        raise ShardCorrupt("The shard is not what was written.", shard=layout.name(index))
+        raise ShardCorrupt("The shard failed read-back verification.", shard=layout.name(index))
 
 
 async def _verify_range(
@@ -169,14 +169,16 @@ async def _verify_range(
         name = layout.name(index)
         bad = verify_blocks(piece, start // BLOCK, footers[index].checksums, salt(name))
         if len(piece) != stop - start or bad is not None:
-            raise ShardCorrupt("The shard is not what was written.", shard=name)
+            raise ShardCorrupt("The shard failed read-back verification.", shard=name)
         pieces[index] = piece
     code = coder(layout.policy.needed, layout.policy.parity)
     lost = [index for index in range(code.needed) if index not in chosen]
     restored = code.restore({index: pieces[index] for index in chosen}, lost)
     for index in lost:
         if restored[index] != pieces[index]:
-            raise ShardCorrupt("The parity does not give the data back.", shard=layout.name(index))
+            raise ShardCorrupt(
+                "The data cannot be reconstructed from parity.", shard=layout.name(index)
+            )
 
 
 def _subset(layout: CodedLayout) -> list[int]:

@@ -53,9 +53,9 @@ class Gathering:
         theirs = SegmentRecords(segment)
         for position, length in records:
             if not verifies(theirs, space, position, length):
-                raise ShardCorrupt("A record to be gathered does not verify.", position=position)
+                raise ShardCorrupt("A record to be merged failed verification.", position=position)
         if any(start + length > len(space) for start, length in ranges):
-            raise ShardCorrupt("A range to be gathered ends behind its segment.", segment=segment)
+            raise ShardCorrupt("A range to be merged extends past its segment.", segment=segment)
         view = memoryview(space)
         for position, length in sorted(records):
             body = position + RECORD_HEADER

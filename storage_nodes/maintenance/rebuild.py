@@ -128,7 +128,7 @@ async def read_frame(coded: CodedLayout, index: int, reader: ShardReader) -> Sha
     """Header and footer of a shard, verified against what the row says."""
     name, length = coded.name(index), coded.shard_length
     if parse_header(await reader.read(0, HEADER_SIZE)) != coded.header(index):
-        raise ShardCorrupt("The shard's header is another's.", shard=name)
+        raise ShardCorrupt("The header belongs to a different shard.", shard=name)
     tail = await reader.read(HEADER_SIZE + length, footer_size(length))
     footer = parse_footer(tail, name, reader.size)
     if footer.segment_size != coded.size or footer.payload_length != length:
@@ -180,7 +180,7 @@ async def restore(
         await sources.close()
     for index, drive in targets.items():
         if not await is_whole(coded, index, stores[drive]):
-            raise ShardCorrupt("The restored shard does not verify.", shard=coded.name(index))
+            raise ShardCorrupt("The restored shard failed verification.", shard=coded.name(index))
     return {index: why for index, why in sources.bad.items() if index not in targets}
 
 
@@ -233,7 +233,7 @@ async def restore_copy(
         await file.abandon()
         raise
     if not await copy_is_whole(source, header.name, store):
-        raise ShardCorrupt("The restored copy does not verify.", shard=header.name)
+        raise ShardCorrupt("The restored copy failed verification.", shard=header.name)
 
 
 async def copy_is_whole(source: copies.Copies, name: ShardName, store: ShardStore) -> bool:

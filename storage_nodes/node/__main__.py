@@ -36,11 +36,13 @@ def _options(arguments: list[str], settings: Config) -> NodeOptions:
     add("--node", required=True, metavar="NAME", help="name of this node")
     add("--drives", required=True, nargs="+", type=Path, metavar="DIR", help="formatted drives")
     add("--host", default=nodes.host, help="address to listen on")
-    add("--port", default=nodes.port, type=int, help="port to listen on; 0 takes any")
+    add("--port", default=nodes.port, type=int, help="port to listen on; 0 picks a free port")
     add("--socket", type=Path, metavar="PATH", help="Unix socket for clients of this host")
-    add("--key-file", default=nodes.key_file, type=Path, metavar="PATH", help="the node key")
-    add("--state", type=Path, metavar="DIR", help="where the node keeps its copy of fences")
-    add("--ready-file", type=Path, metavar="PATH", help="written once the node answers")
+    add("--key-file", default=nodes.key_file, type=Path, metavar="PATH", help="node key file")
+    add(
+        "--state", type=Path, metavar="DIR", help="directory for the node's record of fenced drives"
+    )
+    add("--ready-file", type=Path, metavar="PATH", help="file to write when the node is ready")
     given = parser.parse_args(arguments)
     return NodeOptions(
         name=given.node,

@@ -35,12 +35,12 @@ def check(
         raise CapabilityRefused("The capability is not signed with this cluster's key.")
     scope, _, expiry = claim.rpartition(":")
     if scope != _scope(operation, subject, name):
-        raise CapabilityRefused("The capability is for something else.", operation=operation)
+        raise CapabilityRefused("The capability does not cover this request.", operation=operation)
     left = int(expiry) - now
     if left < -SKEW_S:
         raise CapabilityRefused("The capability has expired.")
     if left > LIFETIME_S + SKEW_S:
-        raise CapabilityRefused("The capability lasts too long.")
+        raise CapabilityRefused("The capability's lifetime is too long.")
 
 
 def greeting(secret: bytes, side: str, client_nonce: str, node_nonce: str, drive: str) -> str:

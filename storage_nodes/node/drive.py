@@ -297,7 +297,7 @@ class Drive:
     def _check_current(self, file: OpenFile) -> None:
         """A file opened before the drive left or was fenced may have lost bytes unheard."""
         if file.presence != self._page.presence:
-            raise DriveGone("The file is from an earlier presence of the drive.", shard=file.name)
+            raise DriveGone("The file was opened before the drive was reattached.", shard=file.name)
 
     def _make_room(self, size_bytes: int, name: FileName, purpose: Purpose) -> None:
         if (lacking := self._lacking(size_bytes, name, purpose)) <= 0:

@@ -47,7 +47,7 @@ class Fence:
                 try:
                     self._write(path, root, text)
                 except OSError as error:
-                    log.error("fence file not written", extra={"path": path, "why": str(error)})
+                    log.error("Failed to write fence file", extra={"path": path, "why": str(error)})
 
     def take_down(self) -> None:
         """Lift the fence, durably; OSError when the drive still refuses, and the fence stays."""

@@ -203,7 +203,7 @@ class HttpDoor:
         slot, file = self._opened(request, "write")
         offset, sync = int(request.query["offset"]), request.query.get("sync") == "1"
         if request.content_length is None or offset < 0:
-            raise InvalidArgument("Content-Length and offset are needed.")
+            raise InvalidArgument("Content-Length and offset are required.")
         body = await request.read()
         if len(body) != request.content_length:
             raise InvalidArgument("The body is shorter than declared.")
@@ -257,7 +257,7 @@ class HttpDoor:
     ) -> None:
         given = request.headers.get("Authorization", "")
         if not given.startswith(_PREFIX):
-            raise CapabilityRefused("A capability is needed.")
+            raise CapabilityRefused("A capability is required.")
         capability.check(
             self._key.secret,
             given.removeprefix(_PREFIX),

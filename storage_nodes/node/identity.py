@@ -67,7 +67,7 @@ def read_identity(root: int, cluster: UUID) -> Identity:
         with open(IDENTITY, "rb", opener=_opener(root)) as file:
             stored = json.load(file)
         if stored["format"] != FORMAT:
-            raise DriveRefused("The identity file is of another kind of store.")
+            raise DriveRefused("The identity file is not an objstore identity file.")
         if stored["version"] > VERSION:
             raise DriveRefused(f"The drive's format {stored['version']} is newer than {VERSION}.")
         identity = Identity(cluster=UUID(stored["cluster"]), drive=UUID(stored["drive"]))

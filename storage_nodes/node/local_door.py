@@ -81,7 +81,7 @@ class LocalDoor:
                 sock, _ = self._listener.accept()
             except OSError as error:
                 if not self._is_closed:  # out of descriptors or memory, for now
-                    log.warning("no local client taken", extra={"why": str(error)})
+                    log.warning("Failed to accept local connection", extra={"why": str(error)})
                     time.sleep(_ACCEPT_AGAIN_S)
                 continue
             self._take(sock)
@@ -96,7 +96,7 @@ class LocalDoor:
         try:
             threading.Thread(target=connection.serve, name="local client", daemon=True).start()
         except RuntimeError as error:
-            log.warning("no thread for a local client", extra={"why": str(error)})
+            log.warning("Failed to start thread for local connection", extra={"why": str(error)})
             sock.close()
             self._forget(connection)
 
@@ -160,7 +160,7 @@ class _Connection:
         secret = self._key.secret
         expected = capability.greeting(secret, "client", theirs, ours, drive)
         if not hmac.compare_digest(expected.encode(), str(hello["mac"]).encode()):
-            self._answer_error(0, CapabilityRefused("The client does not know the node key."))
+            self._answer_error(0, CapabilityRefused("The client has the wrong node key."))
             return False
         try:
             self._drive = UUID(drive)

@@ -32,7 +32,7 @@ def decode(packet: bytes) -> tuple[Any, bytes]:
     """Message and raw bytes of a packet; ValueError for anything else."""
     stop = _PREFIX + int.from_bytes(packet[:_PREFIX], "little")
     if len(packet) < stop:
-        raise ValueError("a packet shorter than it says")
+        raise ValueError("truncated packet")
     return orjson.loads(packet[_PREFIX:stop]), packet[stop:]
 
 
@@ -55,7 +55,7 @@ def receive(sock: socket.socket) -> tuple[bytes, list[int]]:
     if flags & (socket.MSG_TRUNC | socket.MSG_CTRUNC):
         for fd in fds:
             os.close(fd)
-        raise ValueError("a packet larger than allowed")
+        raise ValueError("packet too large")
     return packet, list(fds)
 
 

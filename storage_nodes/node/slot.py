@@ -81,7 +81,7 @@ class Slot:
         self.path = path
         self.uuid: UUID | None = None
         self.drive: Drive | None = None
-        self.reason = "It has not been looked at yet."
+        self.reason = "The drive has not been checked yet."
         self.page = Page()
         self.pool = ThreadPoolExecutor(_THREADS, thread_name_prefix=f"drive {path.name}")
         self._house = house
@@ -130,7 +130,7 @@ class Slot:
             state = "fenced" if self.page.state == FENCED else "serving"
             reason = drive.fence.reason
         if monotonic() - self._looked_at > _HUNG_S:
-            state, reason = "gone", "The drive does not answer."
+            state, reason = "gone", "The drive is not responding."
         return {
             "path": str(self.path),
             "uuid": str(self.uuid) if self.uuid else None,
@@ -176,7 +176,7 @@ class Slot:
         try:
             drive.tend_trash(self._house.sharers(drive.device))
         except StoreError as error:
-            log.warning("trash not tended", extra={"path": str(self.path), "why": str(error)})
+            log.warning("Trash purge failed", extra={"path": str(self.path), "why": str(error)})
 
     def _measure(self) -> None:
         self._space = _NOTHING
@@ -184,7 +184,7 @@ class Slot:
             try:
                 self._space = self.drive.space()
             except OSError as error:
-                self._leave(f"The file system does not answer: {error.strerror}.")
+                self._leave(f"The file system is unavailable: {error.strerror}.")
         self._looked_at = monotonic()
 
     def _try_to_serve(self) -> None:
@@ -204,7 +204,7 @@ class Slot:
         held = lock(root.fd)
         place = place_of(str(self.path))
         if place.root != _device_and_inode(root.fd):
-            raise DriveRefused("The path changed while it was being looked at.")
+            raise DriveRefused("The path changed during the drive check.")
         if identity.drive != self.uuid:
             # Holders of the other identity's page must not see this drive's state in it.
             self.page = Page() if self.uuid else self.page
@@ -215,10 +215,10 @@ class Slot:
         try:
             self.drive = self._build(root, identity=identity, fence=fence)
         except BaseException:
-            self._leave("It could not be taken up.")
+            self._leave("The drive could not be attached.")
             raise
         self.reason = ""
-        log.info("drive served", extra={"path": str(self.path), "drive": str(self.uuid)})
+        log.info("Drive attached", extra={"path": str(self.path), "drive": str(self.uuid)})
 
     def _build(self, root: OwnedFd, *, identity: Identity, fence: Fence) -> Drive:
         house = self._house
@@ -238,12 +238,12 @@ class Slot:
             return build()
         except OSError as error:
             # It is there but refuses: readable as far as it goes, fenced.
-            fence.put_up(error.errno or errno.EIO, "taking the drive up")
+            fence.put_up(error.errno or errno.EIO, "attaching the drive")
             return build()
 
     def _refuse(self, reason: str) -> None:
         if reason != self.reason:
-            log.warning("drive not served", extra={"path": str(self.path), "why": reason})
+            log.warning("Failed to attach drive", extra={"path": str(self.path), "why": reason})
         self.reason = reason
 
     def _leave(self, reason: str) -> None:

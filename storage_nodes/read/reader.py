@@ -228,7 +228,7 @@ class Reader:
             table = await window.coded(sums, sums_stop)
             if not records.verify_blocks(payload, low // BLOCK, table, located.offset):
                 # Every shard vouches for its blocks: what was coded was wrong already.
-                raise ShardCorrupt("A record does not verify.", segment=located.segment_id)
+                raise ShardCorrupt("A record failed verification.", segment=located.segment_id)
             return payload[first - low : last - low]
         blocks, _ = await window.copied(
             [(body + low, body + high), (sums, sums_stop)],

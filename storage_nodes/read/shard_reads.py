@@ -58,7 +58,7 @@ class OpenShard:
         assert self.footer is not None
         bad = verify_blocks(payload, start // BLOCK, self.footer.checksums, self.salt)
         if bad is not None:
-            raise ShardCorrupt("A block does not verify.", shard=self.name, block=bad)
+            raise ShardCorrupt("A block failed verification.", shard=self.name, block=bad)
 
 
 class ShardReads:
@@ -103,7 +103,7 @@ class ShardReads:
             file_size = HEADER_SIZE + payload_length + size
             tail = await shard.reader.read(file_size - size, size)
             if len(tail) != size or shard.reader.size != file_size:
-                raise ShardCorrupt("The shard does not have its length.", shard=name)
+                raise ShardCorrupt("The shard has the wrong length.", shard=name)
             shard.footer = parse_footer(tail, name, file_size)
         return shard
 
@@ -114,7 +114,7 @@ class ShardReads:
         shard = await self.footed(name, drive_id, payload_length)
         payload = await shard.reader.read(HEADER_SIZE + start, stop - start)
         if len(payload) != stop - start:
-            raise ShardCorrupt("The shard ends too early.", shard=name)
+            raise ShardCorrupt("The shard is truncated.", shard=name)
         shard.verify(payload, start)
         return payload
 

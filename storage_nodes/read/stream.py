@@ -114,7 +114,7 @@ class Stream:
         again = windows(self._locateds, self._at, self._at + length)
         found = b"".join([await self._reader.read_thoroughly(*window) for window in again])
         if len(found) != length:
-            raise NotEnoughShards("The bytes are nowhere any more.")
+            raise NotEnoughShards("The data no longer exists.")
         self._windows = windows(self._locateds, self._at + length, self._stop)
         return found
 

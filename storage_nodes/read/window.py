@@ -145,8 +145,8 @@ class Window:
                 # A copy closed early is a prefix of the others, perhaps with zeros behind it up to
                 # the length its file had from the start: nothing is wrong with it.
                 is_prefix = True
-                raise ShardMissing("The copy ends before that.", shard=name)
-            raise ShardCorrupt("A record does not verify.", shard=name)
+                raise ShardMissing("The range extends past the end of the copy.", shard=name)
+            raise ShardCorrupt("A record failed verification.", shard=name)
         except ShardCorrupt:
             self._shards.forget(name)
             self._report(index, "corrupt")

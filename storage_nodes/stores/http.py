@@ -55,7 +55,7 @@ class HttpNode:
         )
         headers = {"Authorization": f"Objstore {granted}"}
         if self._session.closed:  # by whoever found the node at another address
-            raise NodeUnreachable("The node has another address by now.")
+            raise NodeUnreachable("The node's address has changed.")
         for attempt in range(1, _ATTEMPTS + 1):
             try:
                 async with self._session.request(

@@ -186,7 +186,7 @@ class Link:
         except BlockingIOError:
             return
         except (OSError, ValueError, TypeError) as error:
-            log.warning("link to a node dropped", extra={"why": repr(error)})
+            log.warning("Node connection lost", extra={"why": repr(error)})
             self.close()
 
     def _settle(self, packet: bytes, fds: list[int]) -> None:
@@ -239,7 +239,7 @@ def _accepted(
             raise error_of(*answer[2:4])
         expected = capability.greeting(secret, "node", ours, theirs, str(drive))
         if not fds or not hmac.compare_digest(expected.encode(), str(answer["mac"]).encode()):
-            raise CapabilityRefused("The node does not know the node key.")
+            raise CapabilityRefused("The node has a different node key.")
         return PageView(fds.pop(0))
     finally:
         _close_all(fds)

@@ -74,7 +74,7 @@ class Links:
 
     def unanswered(self) -> NodeUnreachable:
         """The error for a drive that was waited for long enough."""
-        return NodeUnreachable("The drive does not answer.", drive=self._drive)
+        return NodeUnreachable("The drive is not responding.", drive=self._drive)
 
     def close(self) -> None:
         for link in (self._quick, *self._slow):

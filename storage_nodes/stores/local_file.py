@@ -177,7 +177,9 @@ class LocalShardFile:
 
     def _check_drive(self, is_connected: bool) -> None:
         if not is_connected:
-            raise NodeUnreachable("The node that handed out the file has gone.", shard=self.name)
+            raise NodeUnreachable(
+                "The node that opened the file has disconnected.", shard=self.name
+            )
         page = self._link.page
         if page.stamp() == self._stamp and page.is_serving():
             return
@@ -207,7 +209,7 @@ class LocalShardFile:
         if error.errno in OUT_OF_SPACE and not isinstance(error, SyncFailed):
             raise DriveFull(drive=self._store.drive) from error
         if error.errno in SHORT_OF_SOMETHING and not isinstance(error, SyncFailed):
-            raise NodeUnreachable(f"This process is short of something: {error}.") from error
+            raise NodeUnreachable(f"This process is out of resources: {error}.") from error
         why = error.strerror or str(error)
         # Unheard, the copy is not counted either; the next writer will meet the same drive.
         with suppress(NodeUnreachable, DriveFenced, DriveGone):

@@ -45,7 +45,7 @@ class LocalShardReader:
         try:
             answer = self._reading.run(self._read, offset, length)
         except RuntimeError as why:
-            raise NodeUnreachable("The drive is reached another way by now.") from why
+            raise NodeUnreachable("The connection to the drive has changed.") from why
         return await answer
 
     def read_now(self, offset: int, length: int) -> bytes | None:

@@ -158,7 +158,7 @@ class Batches:
                 is_shared = True
                 _share(written[0], batch)
         except (StoreError, OSError, psycopg.Error) as why:
-            log.warning("%d bodies were not coded together: %s", len(batch), why)
+            log.warning("Batch encoding of %d uploads failed: %s", len(batch), why)
         finally:
             _send_alone(batch)
             batch.clear()

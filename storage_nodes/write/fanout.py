@@ -66,7 +66,7 @@ class Fanout:
                 )
                 stalled_s = 0.0 if ready else stalled_s + self._grace_s
                 if not ready and (done >= self._quorum or stalled_s >= STALL_S):
-                    blame = "behind the others"
+                    blame = "lagging behind other drives"
                     break
                 for task in ready:
                     index = running.pop(task)

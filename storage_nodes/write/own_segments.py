@@ -130,7 +130,7 @@ class OwnSegments:
             if segment_ids:
                 await self._rows.abandon(segment_ids)
         except (StoreError, psycopg.Error) as why:
-            log.warning("abandoned segments are left to their leases: %s", why)
+            log.warning("Failed to release abandoned segments; their leases will expire: %s", why)
 
     async def renew(self) -> None:
         """Renew every lease. Called every third of a lease."""
@@ -280,5 +280,5 @@ class OwnSegments:
             return None
 
     def _bad_drive(self, drive_id: int, why: str) -> None:
-        log.warning("drive %s takes no large bodies for now: %s", drive_id, why)
+        log.warning("Drive %s temporarily excluded from large uploads: %s", drive_id, why)
         self._avoided.add(drive_id, why)

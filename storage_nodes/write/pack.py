@@ -298,7 +298,7 @@ class Pack:
         now = clock.monotonic()
         for copy in self._copies:
             if copy.queue and now >= self._due(copy.queue[0]):
-                self._drop(copy, f"behind the others for {self._lag_s} s", "slow")
+                self._drop(copy, f"lagging behind other replicas for {self._lag_s} s", "slow")
         self._watch_lag()
 
     def _due(self, group: Group) -> float:

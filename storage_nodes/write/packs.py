@@ -144,7 +144,7 @@ class Packs:
                 log.warning("the lease of segment %s was not renewed: %s", pack.segment_id, why)
                 continue
             if not is_ours and pack in self._live and not pack.is_closing:
-                log.warning("pack segment %s is no longer ours", pack.segment_id)
+                log.warning("Lost the lease on pack segment %s", pack.segment_id)
                 self._live.discard(pack)
                 pack.close("lost")
 
@@ -152,7 +152,7 @@ class Packs:
         """A commit was refused because of this segment: somebody else has sealed it."""
         for pack in self._live:
             if pack.segment_id == segment_id and not pack.is_closing:
-                log.warning("pack segment %s takes no commit any more", segment_id)
+                log.warning("Pack segment %s no longer accepts commits", segment_id)
                 self._live.discard(pack)
                 pack.close("lost")
                 return
@@ -288,7 +288,7 @@ class Packs:
         await self._rows.seal(segment_id, 1, 0, [0] * len(files))
 
     def _bad_drive(self, drive_id: int, why: str) -> None:
-        log.warning("drive %s takes no appends for now: %s", drive_id, why)
+        log.warning("Drive %s temporarily excluded from appends: %s", drive_id, why)
         self._avoided.add(drive_id, why)
 
     def _seal_soon(self, pack: Pack) -> None:

@@ -111,7 +111,7 @@ def test_a_second_run_of_one_home_is_refused_in_one_sentence(store: LocalStore) 
     done = _run(store.environment())
 
     assert done.returncode == 1
-    assert "already runs" in done.stderr
+    assert "already running" in done.stderr
     assert len(done.stderr.strip().splitlines()) == 1
 
 

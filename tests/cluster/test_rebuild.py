@@ -174,7 +174,7 @@ def test_what_clients_were_told_is_there_but_for_the_last_seconds(
 
 
 def test_a_store_that_runs_is_not_rebuilt(store: LocalStore) -> None:
-    with pytest.raises(AssertionError, match="already runs"):
+    with pytest.raises(AssertionError, match="already running"):
         store.manage("rebuild")
 
 

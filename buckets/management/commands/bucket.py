@@ -13,13 +13,15 @@ from tenants import accounts
 
 
 class Command(NounCommand):
-    help = "Buckets: list them, choose how safely they are kept."
+    help = "List buckets and set their storage policy."
 
     def verbs(self) -> None:
         listed = self.verb("list", self.list, "List all buckets, or a tenant's.")
         listed.add_argument("--tenant", metavar="NAME")
         self.verb("show", self.show, "Show one bucket.").add_argument("name", metavar="NAME")
-        setting = self.verb("set", self.set, "Choose how what is written from now on is kept.")
+        setting = self.verb(
+            "set", self.set, "Set the storage policy or acknowledgement mode for new writes."
+        )
         setting.add_argument("name", metavar="NAME")
         setting.add_argument(
             "--storage-policy", metavar="POLICY", help="ec-K-M or rep-N, as in ec-6-3 or rep-3."
@@ -44,7 +46,7 @@ class Command(NounCommand):
     def set(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("storage_policy", "ack") if options[name]}
         if not given:
-            raise CommandError("Say what to set: --storage-policy or --ack.")
+            raise CommandError("Specify --storage-policy or --ack.")
         control.set_durability(_find(options["name"]).id, **given, actor=ACTOR)
         return _line(_find(options["name"]))
 

@@ -15,9 +15,9 @@ from jobs.catalogue import FAMILIES
 from jobs.models import STATES, Job, JobDone, JobFamily
 
 BY_ID: dict[str, tuple[Callable[[Collection[UUID]], int], str, tuple[str, ...]]] = {
-    "pause": (control.pause, "Stop jobs; they keep their place.", ("ready", "leased")),
-    "resume": (control.resume, "Let paused jobs go on.", ("paused",)),
-    "cancel": (control.cancel, "Give jobs up.", STATES),
+    "pause": (control.pause, "Pause jobs, keeping their progress.", ("ready", "leased")),
+    "resume": (control.resume, "Resume paused jobs.", ("paused",)),
+    "cancel": (control.cancel, "Cancel jobs.", STATES),
     "retry": (control.retry, "Run failed jobs, and those backing off, now.", ("ready", "failed")),
 }
 
@@ -27,31 +27,31 @@ SETTINGS = (
     (
         "steps_per_s",
         number(0.001, 1e9),
-        "Steps one worker does per second (between two it rests 10 s at most)",
+        "Steps per second per worker (the delay between steps is at most 10 s)",
     ),
 )
 
 
 class Command(NounCommand):
-    help = "Background jobs: what is owed, how far it is, and what to do about it."
+    help = "Inspect and control background jobs."
 
     def verbs(self) -> None:
-        listed = self.verb("list", self.list, "List jobs, those next in line first.")
+        listed = self.verb("list", self.list, "List jobs in queue order.")
         listed.add_argument("--family", choices=sorted(FAMILIES))
         listed.add_argument("--state", choices=STATES)
         listed.add_argument("--finished", action="store_true", help="List finished jobs instead.")
         listed.add_argument("--limit", type=number(0, 1_000_000, int), default=100)
-        self.verb("show", self.show, "Show everything about one job.").add_argument("id", type=UUID)
+        self.verb("show", self.show, "Show a job's details.").add_argument("id", type=UUID)
         for name, (_, says, _) in BY_ID.items():
             verb = self.verb(name, self.change, says)
             verb.add_argument("ids", metavar="ID", nargs="*", type=UUID)
             verb.add_argument(
                 "--family",
                 choices=sorted(FAMILIES),
-                help="All jobs of a family; pause and resume hold for its future jobs too.",
+                help="All jobs of this type; pause and resume also apply to future jobs.",
             )
-        self.verb("families", self.families, "List the families and their backlog.")
-        setting = self.verb("set", self.set, "Override a family's interval and throttle.")
+        self.verb("families", self.families, "List the job types and their backlog.")
+        setting = self.verb("set", self.set, "Override a job type's interval and throttle.")
         setting.add_argument("family", choices=sorted(FAMILIES))
         for name, kind, says in SETTINGS:
             setting.add_argument(
@@ -82,7 +82,7 @@ class Command(NounCommand):
         verb, family, ids = options["verb"], options["family"], list(options["ids"])
         does, _, states = BY_ID[verb]
         if bool(ids) == bool(family):
-            raise CommandError(f"Say which jobs to {verb}: their ids, or --family.")
+            raise CommandError(f"Specify the jobs to {verb} by id or with --family.")
         if not family:
             changed = control.operate(ACTOR, does, ids)
             if not changed:
@@ -106,7 +106,7 @@ class Command(NounCommand):
     def set(self, options: Options) -> Answer:
         given = {name: options[name] for name, *_ in SETTINGS if name in options}
         if not given:
-            raise CommandError("Say what to set: --interval-s or --steps-per-s.")
+            raise CommandError("Specify --interval-s or --steps-per-s.")
         control.set_family(options["family"], ACTOR, **given)
         return _family(
             options["family"], queries.counts(), JobFamily.objects.get(pk=options["family"])

@@ -21,7 +21,7 @@ from workers import dispatcher
 class Command(BaseCommand):
     """Run the dispatcher and the health loop. Any number of these may run."""
 
-    help = "Dispatch due jobs and watch over nodes and drives"
+    help = "Dispatch due jobs and monitor nodes and drives."
     requires_system_checks: list[str] = []
 
     def handle(self, *args: Any, **options: Any) -> None:

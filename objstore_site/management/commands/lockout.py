@@ -19,8 +19,8 @@ class Command(NounCommand):
     help = "User names and addresses locked out of the console by failed log-ins."
 
     def verbs(self) -> None:
-        self.verb("list", self.list, "List who is locked out, and until when at the latest.")
-        lift = self.verb("lift", self.lift, "Let a user name, or an address, log in again.")
+        self.verb("list", self.list, "List lockouts and their expiry times.")
+        lift = self.verb("lift", self.lift, "Lift the lockout of a user name or address.")
         lift.add_argument("who", metavar="NAME|ADDRESS")
 
     def list(self, options: Options) -> Answer:

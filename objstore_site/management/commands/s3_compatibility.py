@@ -10,7 +10,7 @@ from s3 import compat_page
 class Command(BaseCommand):
     """`manage.py s3_compatibility > docs/s3-compatibility.md`."""
 
-    help = "Print the page of S3 compatibility from the operations table."
+    help = "Print the S3 compatibility page."
 
     def handle(self, *args: Any, **options: Any) -> None:
         self.stdout.write(compat_page.page(), ending="")

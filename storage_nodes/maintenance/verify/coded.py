@@ -78,7 +78,7 @@ class _Reading:
     async def open(self, index: int) -> None:
         coded, drive = self._coded, self._coded.drives[index]
         if drive == 0:
-            self._say(index, Bad("missing", "It is on no drive yet."))
+            self._say(index, Bad("missing", "No drive is assigned yet."))
             return
         try:
             reader = await self._store(drive).open(coded.name(index))
@@ -108,7 +108,7 @@ class _Reading:
         """Called when everything has been read."""
         for index, shard in self._shards.items():
             if shard.digest.digest() != shard.footer.digest:
-                self._say(index, Bad("corrupt", "Its digest is not that of its payload."))
+                self._say(index, Bad("corrupt", "The digest does not match the payload."))
 
     async def close(self) -> None:
         for shard in self._shards.values():
@@ -129,7 +129,7 @@ class _Reading:
         except (ShardCorrupt, BadFormat) as why:
             raise Bad("corrupt", why.message) from why
         if footer.segment_size != coded.size or footer.payload_length != length:
-            raise Bad("corrupt", "Its footer names another size of the segment.")
+            raise Bad("corrupt", "The footer has the wrong segment size.")
         await self._throttle.took(HEADER_SIZE + size)
         return footer
 
@@ -143,7 +143,7 @@ class _Reading:
                 raise Bad("truncated", f"It ends at byte {HEADER_SIZE + start + len(piece)}.")
             bad = verify_blocks(piece, start // BLOCK, shard.footer.checksums, shard.salt)
             if bad is not None:
-                raise Bad("corrupt", f"Block {bad} does not verify.")
+                raise Bad("corrupt", f"Block {bad} failed verification.")
         except (Bad, StoreError, OSError) as why:
             self._say(index, judged(why))
             return index, None

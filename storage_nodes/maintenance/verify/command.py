@@ -24,16 +24,16 @@ _MEGABYTE = 1_000_000
 
 def arguments(parser: ArgumentParser) -> None:
     """What the verb is told."""
-    parser.add_argument("--drive", help="only what is on this drive: number, identity or path")
-    parser.add_argument("--segment", type=UUID, help="only this segment")
+    parser.add_argument("--drive", help="verify only this drive (number, UUID or path)")
+    parser.add_argument("--segment", type=UUID, help="verify only this segment")
     parser.add_argument(
         "--rate",
         type=number(0.001, 1e6),
         metavar="MB/S",
-        help="read no more than so many megabytes a second",
+        help="limit reads to this many megabytes per second",
     )
     parser.add_argument(
-        "--no-repair", action="store_true", help="only report: owe no repair of what is wrong"
+        "--no-repair", action="store_true", help="report problems without queuing repairs"
     )
 
 
@@ -50,7 +50,7 @@ def run(options: Mapping[str, Any], progress_on: Callable[[str], object] | None)
         with _opened() as there:
             return verify(there, wanted, line).document()
     except KeyboardInterrupt:
-        then = "; the repair of what was found is owed" if wanted.repair else ""
+        then = "; repairs are queued for the problems found" if wanted.repair else ""
         raise CommandError(f"Interrupted before everything was read{then}.") from None
     finally:
         if line is not None:

@@ -82,7 +82,7 @@ async def _copy(replicated: Replicated, index: int, store: Store, throttle: Thro
     """The first thing that is wrong with a copy."""
     drive = replicated.drives[index]
     if drive == 0:
-        return Bad("missing", "It is on no drive yet.")
+        return Bad("missing", "No drive is assigned yet.")
     try:
         reader = await store(drive).open(ShardName(replicated.segment, replicated.epoch, index))
         throttle.tally.shards += 1
@@ -115,13 +115,13 @@ class _Copy:
         body = position + RECORD_HEADER
         header = await self._take(position, RECORD_HEADER)
         if not self._is_header(header, length, position):
-            raise Bad("corrupt", f"The header of the record at {position} does not verify.")
+            raise Bad("corrupt", f"The header of the record at {position} failed verification.")
         table = await self._take(body + length, table_length(length))
         for start in range(0, length, PIECE):
             piece = await self._take(body + start, min(PIECE, length - start))
             first = start // BLOCK
             if not self._records.verify_blocks(piece, first, table[4 * first :], position):
-                raise Bad("corrupt", f"The record at {position} does not verify.")
+                raise Bad("corrupt", f"The record at {position} failed verification.")
             self._throttle.tally.blocks += -(-len(piece) // BLOCK)
         self._throttle.tally.records += 1
 
@@ -141,5 +141,5 @@ class _Copy:
             await self._throttle.took(len(self._held))
         if len(self._held) - at < length:
             ends = self._start + len(self._held)
-            raise Bad("truncated", f"It ends at {ends} of its segment, within a record.")
+            raise Bad("truncated", f"Truncated inside a record, at segment offset {ends}.")
         return self._held[at : at + length]

@@ -59,7 +59,7 @@ class Finding:
         what = f"Segment {self.segment}" if self.index is None else f"Shard {self.index}"
         of = "" if self.index is None else f" of segment {self.segment}, epoch {self.epoch},"
         where = f" on drive {self.drive}" if self.drive else ""
-        then = " Its repair is owed." if self.owed else ""
+        then = " A repair is queued." if self.owed else ""
         if self.kind == "orphan":
             return f"File {self.segment.hex}.{self.epoch}.{self.index}{where}: {self.detail}"
         return f"{what}{of}{where} is {self.kind}: {self.detail}{then}"
@@ -115,7 +115,7 @@ def judged(why: Exception) -> Bad:
     if isinstance(why, Bad):
         return why
     if isinstance(why, ShardMissing):
-        return Bad("missing", "It is not there.")
+        return Bad("missing", "File not found.")
     says = why.message if isinstance(why, StoreError) else str(why)
     return Bad(
         "unreachable" if isinstance(why, DriveGone | NodeUnreachable) else "unreadable", says
@@ -132,7 +132,7 @@ async def check_header(reader: ShardReader, expected: ShardHeader) -> None:
     except (ShardCorrupt, BadFormat) as why:
         raise Bad("corrupt", why.message) from why
     if found.cluster != expected.cluster:
-        raise Bad("swapped", f"It is a file of cluster {found.cluster}.")
+        raise Bad("swapped", f"The file belongs to cluster {found.cluster}.")
     if found.name != expected.name:
         raise Bad(*_stranger(found.name, expected.name))
     if found != expected:
@@ -141,5 +141,5 @@ async def check_header(reader: ShardReader, expected: ShardHeader) -> None:
 
 def _stranger(found: ShardName, expected: ShardName) -> tuple[Kind, str]:
     if found.segment == expected.segment and found.index == expected.index:
-        return "stale", f"It is of epoch {found.epoch}."
-    return "swapped", f"It is {found}."
+        return "stale", f"The file has epoch {found.epoch}."
+    return "swapped", f"The header identifies it as {found}."

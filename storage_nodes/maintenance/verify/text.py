@@ -19,7 +19,7 @@ def page(found: dict[str, Any]) -> str:
         f" {found['seconds']:.0f} s."
     ]
     if found["writing"]:
-        lines.append(f"Passed over: {counted(found['writing'], 'segment')} still being written.")
+        lines.append(f"Skipped: {counted(found['writing'], 'segment')} still being written.")
     lines += [
         f"Drive {one['drive']} cannot be reached: {counted(one['shards'], 'shard')} not read."
         for one in found["unreachable"]
@@ -29,7 +29,7 @@ def page(found: dict[str, Any]) -> str:
     if found["findings_left_out"]:
         lines.append(f"Not listed: {found['findings_left_out']} more.")
     if found["whole"]:
-        lines.append("Everything that was read is whole.")
+        lines.append("Verification passed for all data read.")
     return "\n".join(lines)
 
 
@@ -37,7 +37,7 @@ def verdict(found: dict[str, Any]) -> str:
     """One sentence about a store that is not whole."""
     kinds = {kind: count for kind, count in found["found"].items() if kind != "orphan"}
     counts = ", ".join(f"{count} {kind}" for kind, count in kinds.items())
-    return f"Not everything is whole: {counts}; repairs owed: {found['owed']}."
+    return f"Verification failed: {counts}; repairs queued: {found['owed']}."
 
 
 class ProgressLine:

@@ -244,7 +244,7 @@ def _orphans(store: ShardStore, drive: int) -> list[Finding]:
                     epoch=name.epoch,
                     index=name.index,
                     drive=drive,
-                    detail=f"No row names it; it has {there.size_bytes} bytes.",
+                    detail=f"Not referenced by the database ({there.size_bytes} bytes).",
                 )
             )
     return found

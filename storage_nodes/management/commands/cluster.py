@@ -17,25 +17,25 @@ from storage_nodes.maintenance.verify import text as verify_text
 
 
 class Command(NounCommand):
-    help = "The cluster: tolerance, capacity, states; registration of nodes; verification."
+    help = "Show cluster status, register nodes and verify data."
     _verdict = ""
 
     def verbs(self) -> None:
-        self.verb(
-            "status", self.status, "Tolerance and its reason, capacity, zones, nodes, drives."
-        )
+        self.verb("status", self.status, "Show fault tolerance, capacity, zones, nodes and drives.")
         register = self.verb(
-            "register", self.register, "Make a node of this host known; format its new drives."
+            "register", self.register, "Register a node on this host and format its new drives."
         )
         register.add_argument("name", help="name of the node")
-        register.add_argument("--zone", required=True, help="its failure domain")
+        register.add_argument("--zone", required=True, help="failure domain of the node")
         register.add_argument("--address", required=True, help="http://HOST:PORT for other hosts")
-        register.add_argument("--socket", type=Path, help="its Unix socket; default: by its name")
+        register.add_argument(
+            "--socket", type=Path, help="Unix socket path; derived from the node name by default"
+        )
         register.add_argument("--drives", nargs="+", type=Path, required=True, metavar="DIR")
         verify = self.verb(
             "verify",
             self.verify,
-            "Read every block of everything the store keeps; exit status 3: not all is whole.",
+            "Verify every stored block. Exits with status 3 if verification fails.",
         )
         verify_command.arguments(verify)
 

@@ -13,30 +13,32 @@ from tenants.values import Issued, KeyView
 
 
 class Command(NounCommand):
-    help = "Access keys. A secret is shown once, when its key is made."
+    help = "Manage access keys. A secret is shown only when its key is created."
 
     def verbs(self) -> None:
-        create = self.verb("create", self.create, "Give a user one more key.")
+        create = self.verb("create", self.create, "Create an access key for a user.")
         create.add_argument("--tenant", required=True, help="Name or account id of the tenant.")
-        create.add_argument("--user", default=accounts.ROOT, help="Its user; root when left out.")
+        create.add_argument("--user", default=accounts.ROOT, help="User name (default: root).")
         create.add_argument(
-            "--expires-s", type=number(1, TEN_YEARS_S), help="Seconds the key is good for."
+            "--expires-s", type=number(1, TEN_YEARS_S), help="Lifetime of the key in seconds."
         )
         listed = self.verb("list", self.list, "List keys, without secrets.")
         listed.add_argument("--tenant")
         listed.add_argument("--user", help="Only keys of this user of the tenant.")
-        rotate = self.verb("rotate", self.rotate, "Issue a successor and disable the old key.")
+        rotate = self.verb(
+            "rotate", self.rotate, "Create a replacement key and disable the old one."
+        )
         rotate.add_argument("key", metavar="KEY")
         rotate.add_argument(
             "--keep-s",
             type=number(0, TEN_YEARS_S),
             default=0.0,
-            help="Seconds the old key stays good for.",
+            help="Seconds for which the old key stays valid.",
         )
         for verb, does, says in (
-            ("disable", self.disable, "Refuse a key from the next request on."),
-            ("enable", self.enable, "Serve a disabled key again."),
-            ("delete", self.delete, "Forget a key and its secret."),
+            ("disable", self.disable, "Disable a key immediately."),
+            ("enable", self.enable, "Enable a disabled key."),
+            ("delete", self.delete, "Delete a key."),
         ):
             self.verb(verb, does, says).add_argument("key", metavar="KEY")
 
@@ -49,7 +51,7 @@ class Command(NounCommand):
     def list(self, options: Options) -> Answer:
         if options["user"] is not None:
             if options["tenant"] is None:
-                raise CommandError("Say whose user that is: --tenant.")
+                raise CommandError("--user requires --tenant.")
             user = accounts.find_user(options["tenant"], options["user"])
             return [_shown(key) for key in credentials.list_keys(user)]
         if options["tenant"] is not None:

@@ -10,16 +10,16 @@ class Command(NounCommand):
     help = "Tenants: S3 accounts, each with a root user and its first access key."
 
     def verbs(self) -> None:
-        create = self.verb("create", self.create, "Create a tenant; its root key is told once.")
+        create = self.verb("create", self.create, "Create a tenant; its root key is shown once.")
         create.add_argument("name", metavar="NAME")
         create.add_argument("--email")
         create.add_argument("--display-name")
-        create.add_argument("--access-key", help="Use this root key instead of a made-up one.")
-        create.add_argument("--secret-key", help="Use this secret instead of a made-up one.")
+        create.add_argument("--access-key", help="Use this root key instead of a generated one.")
+        create.add_argument("--secret-key", help="Use this secret instead of a generated one.")
         self.verb("list", self.list, "List all tenants.")
         for verb, says in (
-            ("suspend", "Refuse every request of a tenant's keys from now on."),
-            ("resume", "Serve a suspended tenant again."),
+            ("suspend", "Suspend a tenant, rejecting all its requests."),
+            ("resume", "Reactivate a suspended tenant."),
         ):
             self.verb(verb, self.suspend, says).add_argument("name", metavar="NAME")
 

@@ -11,14 +11,14 @@ class Command(NounCommand):
     help = "Users of a tenant, each with a policy."
 
     def verbs(self) -> None:
-        create = self.verb("create", self.create, "Create a user; its first key is told once.")
+        create = self.verb("create", self.create, "Create a user; its first key is shown once.")
         create.add_argument("name", metavar="NAME")
         create.add_argument("--tenant", required=True, help="Name or account id of its tenant.")
         create.add_argument(
             "--allow",
             required=True,
             metavar="WORDS",
-            help=f"What it may do with the tenant's buckets: {','.join(GRANTS)}.",
+            help=f"Permissions on the tenant's buckets: {','.join(GRANTS)}.",
         )
         self.verb("list", self.list, "List users.").add_argument("--tenant")
 

@@ -48,8 +48,8 @@ def test_what_is_set_holds_for_the_next_request():
     ("arguments", "says"),
     [
         (["show", "none"], "There is no bucket none"),
-        (["set", "acme-photos"], "Say what to set"),
-        (["set", "acme-photos", "--storage-policy", "raid"], "A storage policy is called"),
+        (["set", "acme-photos"], "Specify --"),
+        (["set", "acme-photos", "--storage-policy", "raid"], "A storage policy must be"),
         (["set", "acme-photos", "--ack", "never"], "invalid choice"),
     ],
 )

@@ -64,7 +64,7 @@ def test_a_body_goes_on_where_it_was_beside_whomever(
 def test_code_that_computes_something_else_is_not_used() -> None:
     if platform.machine() not in RETURNS:
         pytest.skip(f"no code for {platform.machine()} is at hand")
-    with pytest.raises(Unusable, match="something else"):
+    with pytest.raises(Unusable, match="self-test"):
         Kernel(RETURNS[platform.machine()]).check()
 
 
@@ -84,7 +84,7 @@ def test_what_is_no_code_is_not_run(monkeypatch: pytest.MonkeyPatch, tmp_path: P
     chatty.chmod(0o755)
     monkeypatch.setattr(sys, "executable", str(chatty))
 
-    with pytest.raises(Unusable, match="something else than code"):
+    with pytest.raises(Unusable, match="output is invalid"):
         md5.kernel()
 
 

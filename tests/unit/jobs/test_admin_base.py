@@ -15,7 +15,7 @@ from tests.support.console import opened, save
 
 pytestmark = pytest.mark.django_db
 
-REFUSAL = b"Somebody has changed this since you opened the page"
+REFUSAL = b"This record has changed since you opened it"
 
 
 def test_a_page_from_before_somebody_elses_change_saves_nothing(operator: Client) -> None:

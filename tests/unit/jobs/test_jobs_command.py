@@ -84,7 +84,7 @@ def test_cancel_of_a_whole_family():
 
 
 def test_a_verb_without_jobs_is_an_error():
-    with pytest.raises(CommandError, match="Say which jobs to retry"):
+    with pytest.raises(CommandError, match="Specify the jobs to retry"):
         run("jobs", "retry")
 
 
@@ -126,7 +126,7 @@ def test_set_changes_what_is_named_and_nothing_else():
 
     assert (both["every_s"], both["steps_per_s"]) == (60, 9)
     assert (back["every_s"], back["steps_per_s"]) == (USAGE.every_s, 9)
-    with pytest.raises(CommandError, match="Say what to set"):
+    with pytest.raises(CommandError, match="Specify --"):
         run("jobs", "set", "usage")
 
 

@@ -187,4 +187,4 @@ async def test_without_a_kernel_every_body_is_hashed_by_itself(
         etags = await asyncio.gather(*(etag(together, threads, body) for body in found))
         assert etags == [hashlib.md5(body).hexdigest() for body in found]
 
-    assert [record.getMessage() for record in caplog.records] == ["MD5s are computed one by one"]
+    assert [record.getMessage() for record in caplog.records] == ["Multi-buffer MD5 is unavailable"]

@@ -53,7 +53,7 @@ def test_what_commands_refuse_is_refused_here(operator: Client) -> None:
     wrong = save(operator, tenant, email="zzz")
     assert b"is not an e-mail address" in wrong.content
     wrong = save(operator, tenant, display_name="a" * 256)
-    assert b"A display name has 255 characters at most" in wrong.content
+    assert b"A display name must be at most 255 characters" in wrong.content
     wrong = save(operator, user, policy='{"a": 1}')
     assert b"A policy document has a list of Statements" in wrong.content
     save(operator, tenant, email="a@b.c", name="other")

@@ -175,7 +175,7 @@ def test_each_death_is_one_line(caplog: pytest.LogCaptureFixture) -> None:
     parent._ended(worker, -9)
 
     (line,) = caplog.records
-    assert line.getMessage() == "a gateway worker ended"
+    assert line.getMessage() == "Gateway worker exited"
     assert (line.worker, line.code, line.again_after_s) == (4711, -9, 0.0)  # type: ignore[attr-defined]
 
 

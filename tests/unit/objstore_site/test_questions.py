@@ -58,7 +58,7 @@ def test_values_that_no_row_can_have_are_refused(operator: Client, question: str
     answer = operator.get(f"/admin/{question}")
 
     assert answer.status_code == 400
-    assert b"no such value" in answer.content
+    assert b"invalid value" in answer.content
 
 
 def test_a_page_that_takes_too_long_says_so(database: str) -> None:
@@ -72,4 +72,4 @@ def test_a_page_that_takes_too_long_says_so(database: str) -> None:
         answer = operator.get("/admin/storage_nodes/zone/")
 
     assert answer.status_code == 503
-    assert b"took too long" in answer.content
+    assert b"timed out" in answer.content

@@ -43,7 +43,7 @@ def test_too_few_connections_are_refused_with_the_sum(database: str) -> None:
 def test_no_database_at_all_is_one_sentence(database: str) -> None:
     none = replace(config(), database=replace(config().database, url=""))
 
-    with pytest.raises(ConfigurationError, match="there is no DATABASE_URL"):
+    with pytest.raises(ConfigurationError, match="DATABASE_URL is not set"):
         refuse_unsafe_database(none)
 
 
@@ -51,14 +51,14 @@ def test_a_database_that_does_not_answer_is_one_sentence(database: str) -> None:
     url = "postgresql://nobody@/none?host=/nonexistent"
     silent = replace(config(), database=replace(config().database, url=url))
 
-    with pytest.raises(ConfigurationError, match="does not answer"):
+    with pytest.raises(ConfigurationError, match="is unreachable"):
         refuse_unsafe_database(silent)
 
 
 def test_a_redis_that_does_not_answer_is_one_sentence(redis_url: str) -> None:
     refuse_absent_redis(replace(config(), redis=replace(config().redis, url=redis_url)))
 
-    for url, says in {"redis://:secret@127.0.0.1:1/0": "does not answer", "x": "REDIS_URL"}.items():
+    for url, says in {"redis://:secret@127.0.0.1:1/0": "is unreachable", "x": "REDIS_URL"}.items():
         with pytest.raises(ConfigurationError, match=says) as caught:
             refuse_absent_redis(replace(config(), redis=replace(config().redis, url=url)))
         assert "secret" not in str(caught.value)

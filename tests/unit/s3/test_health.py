@@ -41,7 +41,7 @@ async def test_too_few_drives_are_named(store: Store, redis_url: str) -> None:
 async def test_redis_that_does_not_answer_is_named(store: Store) -> None:
     readiness = Readiness(store, NOWHERE, answer_within_s=PATIENCE_S)
 
-    assert "Redis does not answer" in await readiness.problems()
+    assert "Redis is unreachable" in await readiness.problems()
     await readiness.close()
 
 
@@ -52,5 +52,5 @@ async def test_a_database_that_does_not_answer_is_named(
         Store(module_database + "_of_nobody"), redis_url, answer_within_s=PATIENCE_S
     )
 
-    assert await readiness.problems() == ["the database does not answer"]
+    assert await readiness.problems() == ["the database is unreachable"]
     await readiness.close()

@@ -31,8 +31,8 @@ def test_the_default_cluster_says_that_it_does_not_survive_its_disk(
     assert (promise["policy"], promise["drives"], promise["zones"]) == ("ec-6-3", 3, 1)
     assert promise["disks"] == 0
     assert promise["reason"] == (
-        "All 12 drives share one physical disk: the loss of drives as directories is survived,"
-        " the loss of that disk is not."
+        "All 12 drives share one physical disk: data survives the loss of drive directories,"
+        " but not of that disk."
     )
     assert found["metadata"]["synchronous_standbys"] == 0
 
@@ -59,7 +59,7 @@ def test_drives_on_disks_of_their_own_are_told_apart_by_machine(
     found = run_json("cluster", "status")
 
     assert found["capacity"]["disks"] == 12
-    assert "a disk of its own" in found["tolerance"]["reason"]
+    assert "a separate disk" in found["tolerance"]["reason"]
     # The metadata's one disk is the weaker part of the promise.
     assert found["tolerance"]["disks"] == 0
     assert found["policies"][0]["disks"] == 3

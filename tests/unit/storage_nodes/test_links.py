@@ -113,7 +113,7 @@ async def test_no_request_lines_up_behind_those_given_up() -> None:
         assert not links.is_silent
         await given_up(await links.slow())
 
-    with pytest.raises(NodeUnreachable, match="does not answer"):
+    with pytest.raises(NodeUnreachable, match="not responding"):
         await links.slow()
 
     assert links.is_silent
@@ -126,7 +126,7 @@ async def test_quick_requests_do_not_line_up_either() -> None:
     await given_up(await links.quick())
 
     assert links.quick_now is None
-    with pytest.raises(NodeUnreachable, match="does not answer"):
+    with pytest.raises(NodeUnreachable, match="not responding"):
         await links.quick()
     assert links.is_silent
     links.close()

@@ -60,7 +60,7 @@ async def test_what_does_not_return_counts_as_a_drive_out_of_reach(
         if step != "write":
             await file.write(0, [b"bytes"])
 
-        with disk.hung(), pytest.raises(NodeUnreachable, match="does not answer"):
+        with disk.hung(), pytest.raises(NodeUnreachable, match="not responding"):
             await (file.write(0, [b"bytes"]) if step == "write" else getattr(file, step)())
 
         assert await store.stat(name) is None
@@ -110,7 +110,7 @@ async def test_a_read_that_does_not_return_is_given_up(node: RunningNode, name: 
         reader = await store.open(name)
         await hold_reads(store, gate)
 
-        with pytest.raises(NodeUnreachable, match="does not answer"):
+        with pytest.raises(NodeUnreachable, match="not responding"):
             await reader.read(0, len(LARGE))
 
         assert store.is_silent

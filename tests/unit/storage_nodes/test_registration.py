@@ -70,7 +70,7 @@ def test_a_drive_with_data_the_database_knows_nothing_of_is_refused(tmp_path: Pa
     Drive.objects.all().delete()
     Node.objects.all().delete()
 
-    with pytest.raises(ConfigurationError, match="make it anew from the drives"):
+    with pytest.raises(ConfigurationError, match="restore it with"):
         register(tmp_path)
 
     assert not Node.objects.exists()
@@ -110,7 +110,7 @@ def test_a_node_without_an_address_is_refused(tmp_path: Path, address: str) -> N
 
 
 def test_a_disk_that_is_not_mounted_is_not_made_up(tmp_path: Path) -> None:
-    with pytest.raises(CommandError, match="is no directory"):
+    with pytest.raises(CommandError, match="is not a directory"):
         run(
             *("cluster", "register", "n", "--zone", "z", "--address", "http://127.0.0.1:1"),
             *("--drives", str(tmp_path / "mnt")),

@@ -43,7 +43,7 @@ def test_nine_disks_in_three_zones_survive_three_of_them() -> None:
     found = tolerance(cluster(3, 3), EC63)
 
     assert (found.drives, found.zones, found.disks) == (3, 1, 3)
-    assert "a disk of its own" in found.reason
+    assert "a separate disk" in found.reason
 
 
 def test_nine_zones_are_as_good_as_drives() -> None:

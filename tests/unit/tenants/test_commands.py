@@ -124,7 +124,7 @@ def test_no_tenant_is_named_like_an_account_id():
 def test_a_display_name_is_as_long_as_a_line():
     run("tenant", "create", "acme", "--display-name", "x" * 255)
 
-    with pytest.raises(CommandError, match="255 characters at most"):
+    with pytest.raises(CommandError, match="at most 255 characters"):
         run("tenant", "create", "other", "--display-name", "x" * 256)
 
 

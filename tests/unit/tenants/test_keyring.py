@@ -43,9 +43,9 @@ def test_a_lost_key_is_not_replaced_while_secrets_are_sealed_under_it(key_file: 
     accounts.create_tenant("acme")
     key_file.unlink()
 
-    with pytest.raises(ConfigurationError, match="put it back"):
+    with pytest.raises(ConfigurationError, match="restore it"):
         keyring().prepare()
-    with pytest.raises(ConfigurationError, match="put it back"):
+    with pytest.raises(ConfigurationError, match="restore it"):
         accounts.create_tenant("other")
 
     assert not key_file.exists()

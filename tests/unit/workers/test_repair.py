@@ -127,7 +127,7 @@ def test_a_copy_removed_is_put_back_with_every_record_but_one_that_verifies_nowh
     drives.remove(row.drives[2])
 
     for _ in range(2):
-        with pytest.raises(NotYet, match="from no copy"):
+        with pytest.raises(NotYet, match="in every copy"):
             perform(repair.repair, pack.id)
 
     after = layouts.segment(pack.id)
@@ -146,7 +146,7 @@ def test_a_copy_that_may_come_back_is_waited_for_while_it_alone_may_have_a_recor
     spoil_in(drives, row, next(iter(pack.payloads)), 0, 1)
     drives.miss(row.drives[2])
 
-    with pytest.raises(NotYet, match="from no copy"):
+    with pytest.raises(NotYet, match="in every copy"):
         perform(repair.repair, pack.id)
 
     assert layouts.segment(pack.id).drives == row.drives
@@ -165,7 +165,7 @@ def test_a_short_copy_alone_replaces_none_of_the_longer_ones_that_are_away(drive
     layouts.noticed(row, 0, "missing")
     drives.miss(*row.drives[1:])
 
-    with pytest.raises(NotYet, match="from no copy"):
+    with pytest.raises(NotYet, match="in every copy"):
         perform(repair.repair, pack.id)
 
     assert layouts.segment(pack.id).drives == row.drives

@@ -21,7 +21,7 @@ def test_a_second_runner_of_one_home_is_refused(tmp_path: Path) -> None:
     first.prepare()
     first.lock()
 
-    with pytest.raises(Complaint, match=f"already runs \\(process {os.getpid()}\\)"):
+    with pytest.raises(Complaint, match=f"already running \\(process {os.getpid()}\\)"):
         second.lock()
 
 
@@ -94,5 +94,5 @@ def test_two_doors_on_one_port_are_refused(tmp_path: Path) -> None:
     one, other = replace(config.s3, port=port), replace(config.console, port=port)
     same = replace(config, s3=one, console=other)
 
-    with pytest.raises(Complaint, match=f"both ask for port {port}"):
+    with pytest.raises(Complaint, match=f"both use port {port}"):
         refuse_taken_ports(same)

@@ -57,7 +57,7 @@ def test_an_old_database_opens_with_the_version_that_made_it(alone: Path) -> Non
     _has(alone / "17" / "bin", "17.2")
 
     assert programs.postgresql(15) == maker
-    with pytest.raises(RuntimeError, match=r"version 14 made its database.*postgresql-14\)"):
+    with pytest.raises(RuntimeError, match=r"created by version 14.*postgresql-14\)"):
         programs.postgresql(14)
 
 

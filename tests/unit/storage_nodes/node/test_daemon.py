@@ -196,4 +196,4 @@ def test_a_missing_key_is_one_sentence(tmp_path: Path) -> None:
 def test_logs_are_json_lines(shared: RunningNode) -> None:
     lines = [json.loads(line) for line in shared.log().splitlines()]
 
-    assert {"drive served", "node ready"} <= {line["msg"] for line in lines}
+    assert {"Drive attached", "node ready"} <= {line["msg"] for line in lines}

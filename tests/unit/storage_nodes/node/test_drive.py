@@ -234,9 +234,9 @@ def test_a_failed_fsync_is_never_tried_again(on_disk: DriveOnDisk, disk: TestDis
     disk.faults.clear()
     drive.fence.take_down()
 
-    with pytest.raises(DriveGone, match="earlier presence"):
+    with pytest.raises(DriveGone, match="reattached"):
         drive.sync(file)
-    with pytest.raises(DriveGone, match="earlier presence"):
+    with pytest.raises(DriveGone, match="reattached"):
         drive.publish(file)
 
 

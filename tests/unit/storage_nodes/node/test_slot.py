@@ -177,7 +177,7 @@ def test_files_opened_before_a_drive_left_are_void_when_it_is_back(
     (tmp_path / "elsewhere").rename(on_disk.path)
     on_disk.slot.look()
 
-    with pytest.raises(DriveGone, match="earlier presence"):
+    with pytest.raises(DriveGone, match="reattached"):
         on_disk.drive.publish(file)
 
 

@@ -91,8 +91,8 @@ def test_the_page_says_everything_in_sentences(stock: Stock) -> None:
         f"Shard 4 of segment {row.id}, epoch {row.epoch}, on drive {row.drives[4]} is corrupt:"
         in page
     )
-    assert "Its repair is owed." in page
-    assert text.verdict(document) == "Not everything is whole: 1 corrupt; repairs owed: 1."
+    assert "A repair is queued." in page
+    assert text.verdict(document) == "Verification failed: 1 corrupt; repairs queued: 1."
 
 
 def test_the_page_has_the_right_words_for_one_and_for_many(stock: Stock) -> None:
@@ -113,7 +113,7 @@ def test_the_page_has_the_right_words_for_one_and_for_many(stock: Stock) -> None
     lines = text.page(told).splitlines()
     assert lines[0].startswith("2 segments: 1 shard, 1 block, ")
     assert lines[1:5] == [
-        "Passed over: 1 segment still being written.",
+        "Skipped: 1 segment still being written.",
         f"Drive {row.drives[0]} cannot be reached: 1 shard not read.",
         f"Drive {row.drives[1]} cannot be reached: 2 shards not read.",
         "Not listed: 1 more.",
