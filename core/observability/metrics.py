@@ -18,13 +18,18 @@ from __future__ import annotations
 import fcntl
 import os
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import accumulate
 from pathlib import Path
 from secrets import token_hex
 from typing import Any
 
 import orjson
+from prometheus_client import Metric as MetricFamily
+from prometheus_client import generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
+from prometheus_client.registry import Collector
 
 from core import clock
 
@@ -154,17 +159,19 @@ def write(directory: Path, process: str) -> None:
 
 def exposition(directory: Path) -> str:
     """The sum over all processes, in Prometheus' text format."""
-    sums = _sums(directory)
-    lines: list[str] = []
-    for metric in table.values():
-        lines.append(f"# HELP {metric.name} {metric.doc}")
-        lines.append(f"# TYPE {metric.name} {GAUGE if metric.kind == STATE else metric.kind}")
-        rows = sums.get(metric.name, {})
-        if metric.kind in (COUNTER, GAUGE):
-            rows = dict.fromkeys(metric.known, 0) | rows
-        for labels, value in sorted(rows.items()):
-            lines.extend(_lines(metric, labels, value))
-    return "\n".join(lines) + "\n"
+    return generate_latest(_Collector(_sums(directory))).decode()
+
+
+class _Collector(Collector):
+    """Presents the summed values of all processes to prometheus_client."""
+
+    def __init__(self, sums: Numbers) -> None:
+        self._sums = sums
+
+    def collect(self) -> Iterator[MetricFamily]:
+        for metric in table.values():
+            rows = self._sums.get(metric.name, {})
+            yield _histogram(metric, rows) if metric.kind == HISTOGRAM else _scalar(metric, rows)
 
 
 # Of this process: its file, and the open lock that says it lives.
@@ -245,26 +252,22 @@ def _merge(sums: Numbers, more: dict[str, list[Any]]) -> None:
                 into[key] = [a + b for a, b in zip(old, value, strict=True)]
 
 
-def _lines(metric: Metric, labels: Labels, value: Any) -> Iterator[str]:
-    pairs = list(zip(metric.labels, labels, strict=True))
-    if metric.kind != HISTOGRAM:
-        yield f"{metric.name}{_braces(pairs)} {value}"
-        return
-    total = 0
-    for bound, count in zip((*BOUNDS, "+Inf"), value[:-1], strict=True):
-        total += count
-        yield f"{metric.name}_bucket{_braces([*pairs, ('le', str(bound))])} {total}"
-    yield f"{metric.name}_sum{_braces(pairs)} {value[-1]}"
-    yield f"{metric.name}_count{_braces(pairs)} {total}"
+def _scalar(metric: Metric, rows: dict[Labels, Any]) -> MetricFamily:
+    family_type = CounterMetricFamily if metric.kind == COUNTER else GaugeMetricFamily
+    family = family_type(metric.name, metric.doc, labels=metric.labels)
+    if metric.kind != STATE:
+        rows = dict.fromkeys(metric.known, 0) | rows
+    for labels, value in sorted(rows.items()):
+        family.add_metric(labels, value)
+    return family
 
 
-def _braces(pairs: Iterable[tuple[str, str]]) -> str:
-    inside = ",".join(f'{name}="{_escape(value)}"' for name, value in pairs)
-    return f"{{{inside}}}" if inside else ""
-
-
-def _escape(value: str) -> str:
-    return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
+def _histogram(metric: Metric, rows: dict[Labels, Any]) -> MetricFamily:
+    family = HistogramMetricFamily(metric.name, metric.doc, labels=metric.labels)
+    bounds = [*map(str, BOUNDS), "+Inf"]
+    for labels, (*counts, total_s) in sorted(rows.items()):
+        family.add_metric(labels, list(zip(bounds, accumulate(counts), strict=True)), total_s)
+    return family
 
 
 def _load(path: Path) -> dict[str, list[Any]]:

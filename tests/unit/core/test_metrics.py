@@ -25,7 +25,7 @@ _numbers = count()
 
 
 def make(kind: str, *labels: str) -> Metric:
-    return Metric(f"test_{kind}_{next(_numbers)}", kind, "A test.", *labels)
+    return Metric(f"test_{kind}_{next(_numbers)}_total", kind, "A test.", *labels)
 
 
 @pytest.fixture
@@ -82,7 +82,7 @@ def test_processes_are_summed(tmp_path: Path) -> None:
     metrics.write(tmp_path, "gateway")
 
     with living(tmp_path, {metric.name: [[[], 5]]}, "node-1"):
-        assert f"{metric.name} 7\n" in metrics.exposition(tmp_path)
+        assert f"{metric.name} 7.0\n" in metrics.exposition(tmp_path)
 
 
 def test_what_an_ended_process_counted_is_kept(tmp_path: Path) -> None:
@@ -91,7 +91,7 @@ def test_what_an_ended_process_counted_is_kept(tmp_path: Path) -> None:
 
     first, second = metrics.exposition(tmp_path), metrics.exposition(tmp_path)
 
-    assert f"{metric.name} 5\n" in first
+    assert f"{metric.name} 5.0\n" in first
     assert first == second
     assert [path.name for path in tmp_path.glob("*.json")] == ["retired.json"]
 
@@ -110,7 +110,7 @@ def test_a_process_that_writes_is_not_taken_for_an_ended_one(tmp_path: Path) -> 
         metrics.write(tmp_path, "gateway")
         metrics.exposition(tmp_path)
 
-    assert f"{metric.name} 3\n" in metrics.exposition(tmp_path)
+    assert f"{metric.name} 3.0\n" in metrics.exposition(tmp_path)
     assert not (tmp_path / "retired.json").exists()
 
 
@@ -120,7 +120,7 @@ def test_a_process_in_another_container_with_the_same_id_is_another(tmp_path: Pa
     metrics.write(tmp_path, "worker")
 
     with living(tmp_path, {metric.name: [[[], 5]]}, f"worker-{os.getpid()}-0"):
-        assert f"{metric.name} 7\n" in metrics.exposition(tmp_path)
+        assert f"{metric.name} 7.0\n" in metrics.exposition(tmp_path)
 
 
 def test_a_process_that_was_killed_is_folded_and_its_files_go(tmp_path: Path) -> None:
@@ -132,7 +132,7 @@ def test_a_process_that_was_killed_is_folded_and_its_files_go(tmp_path: Path) ->
     killed = subprocess.run([sys.executable, "-c", code, str(tmp_path)], cwd=REPOSITORY)
 
     assert killed.returncode == -signal.SIGKILL
-    assert "objstore_commit_batches_total 5\n" in metrics.exposition(tmp_path)
+    assert "objstore_commit_batches_total 5.0\n" in metrics.exposition(tmp_path)
     assert {path.name for path in tmp_path.iterdir()} == {"retired.json", "lock"}
 
 
@@ -146,7 +146,7 @@ def test_a_process_whose_files_were_taken_away_writes_them_anew(tmp_path: Path) 
 
     metrics.exposition(tmp_path)
 
-    assert f"{metric.name} 1\n" in metrics.exposition(tmp_path)
+    assert f"{metric.name} 1.0\n" in metrics.exposition(tmp_path)
 
 
 def test_no_file_of_others_is_closed_while_there_is_no_room_for_ours(tmp_path: Path) -> None:
@@ -182,7 +182,7 @@ def test_a_gauge_of_each_process_is_summed(tmp_path: Path) -> None:
     one, other = {metric.name: [[[], 5]]}, {metric.name: [[[], 7]]}
 
     with living(tmp_path, one, "gateway-1"), living(tmp_path, other, "gateway-2"):
-        assert f"{metric.name} 12\n" in metrics.exposition(tmp_path)
+        assert f"{metric.name} 12.0\n" in metrics.exposition(tmp_path)
 
 
 def test_what_every_process_measures_alike_is_the_word_of_the_last(tmp_path: Path) -> None:
@@ -196,7 +196,7 @@ def test_what_every_process_measures_alike_is_the_word_of_the_last(tmp_path: Pat
 
     assert f"# TYPE {metric.name} gauge\n" in shown
     assert [line for line in shown.splitlines() if line.startswith(f"{metric.name}{{")] == [
-        f'{metric.name}{{drive="1"}} 7'
+        f'{metric.name}{{drive="1"}} 7.0'
     ]
 
 
@@ -208,7 +208,7 @@ def test_what_nobody_has_measured_for_long_is_not_shown(tmp_path: Path) -> None:
         shown = metrics.exposition(tmp_path)
 
     assert f"{state.name} 5" not in shown
-    assert f"{counter.name} 6\n" in shown
+    assert f"{counter.name} 6.0\n" in shown
 
 
 def test_what_another_version_counted_otherwise_is_passed_over(tmp_path: Path) -> None:
@@ -224,7 +224,7 @@ def test_what_another_version_counted_otherwise_is_passed_over(tmp_path: Path) -
 
     shown = metrics.exposition(tmp_path)
 
-    assert f"{counter.name} 6\n" in shown
+    assert f"{counter.name} 6.0\n" in shown
     assert f"{histogram.name}_count" not in shown
     assert "of_another_version" not in shown
 
@@ -232,14 +232,14 @@ def test_what_another_version_counted_otherwise_is_passed_over(tmp_path: Path) -
 @pytest.mark.parametrize("kind", [COUNTER, GAUGE])
 def test_what_was_not_counted_yet_is_nought(tmp_path: Path, kind: str) -> None:
     plain = make(kind)
-    labelled = Metric(f"{plain.name}_why", kind, "A test.", "why", known=("a", "b"))
+    labelled = Metric(f"{plain.name}_why_total", kind, "A test.", "why", known=("a", "b"))
     labelled.add(("b",))
     metrics.write(tmp_path, "gateway")
 
     shown = metrics.exposition(tmp_path)
 
-    assert f"{plain.name} 0\n" in shown
-    assert f'{labelled.name}{{why="a"}} 0\n{labelled.name}{{why="b"}} 1\n' in shown
+    assert f"{plain.name} 0.0\n" in shown
+    assert f'{labelled.name}{{why="a"}} 0.0\n{labelled.name}{{why="b"}} 1.0\n' in shown
 
 
 def test_what_was_not_measured_is_not_nought(tmp_path: Path) -> None:

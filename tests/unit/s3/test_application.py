@@ -19,7 +19,7 @@ async def test_what_was_counted_last_is_written_when_it_ends(tmp_path: Path) -> 
 
     counted = metrics.rate_rejected.value()
     shown = metrics.exposition(tmp_path / "run" / "metrics")
-    assert f"{metrics.rate_rejected.name} {counted}\n" in shown
+    assert f"{metrics.rate_rejected.name} {counted}.0\n" in shown
 
 
 async def test_a_home_that_cannot_be_written_does_not_keep_it_from_ending(tmp_path: Path) -> None:
