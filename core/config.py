@@ -70,6 +70,7 @@ class S3:
     """The S3 port."""
     host: str = setting("127.0.0.1", "Address the gateway listens on.")
     port: int = setting("9000", "Port the gateway listens on.", kind=text.port)
+    url: str = setting("", "Public URL of the S3 API, such as `https://s3.example.org`. Defaults to the listening address.", kind=text.origin)
     workers: int = setting("auto", "Gateway worker processes; `auto` is one per two cores, which leaves the others to PostgreSQL, nodes and the kernel.", kind=text.count_or_half_the_cores)
     region: str = setting("us-east-1", "Region name clients sign for.")
     domains: tuple[str, ...] = setting("localhost,s3.localhost", "Domains for virtual-hosted addressing (`bucket.DOMAIN`).")
@@ -96,6 +97,19 @@ class Console:
     lockout_s: float = setting("900", "How long a lock-out lasts.", kind=text.positive_number)
     secret_key_file: Path = setting("$home/keys/django.key", "File with Django's secret key; created on first start.")
     debug: bool = setting("false", "Show Django's debug pages. Do not enable in production.")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tls:
+    """HTTPS on the S3 port. The files are reloaded when they change."""
+    cert_file: Path | None = setting("", "PEM certificate chain. Setting it turns TLS on.", kind=text.optional_path)
+    key_file: Path | None = setting("", "PEM private key without a passphrase, unless the certificate file contains it.", kind=text.optional_path)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Proxy:
+    """Reverse proxies in front of the S3 port and the console."""
+    trusted: tuple[str, ...] = setting("", "IP addresses and CIDR networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.", kind=text.networks)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -222,6 +236,8 @@ class Config:
     redis: Redis
     s3: S3
     console: Console
+    tls: Tls
+    proxy: Proxy
     metrics: Metrics
     nodes: Nodes
     coding: Coding
@@ -303,7 +319,7 @@ def apply_flags(flags: Mapping[str, RawValue]) -> None:
     os.environ.pop(CONFIG_VARIABLE, None)
     for one in settings():
         if one.env in values:
-            is_path = one.value_type is Path
+            is_path = isinstance(attrgetter(one.key)(loaded), Path)
             os.environ[one.env] = (
                 str(attrgetter(one.key)(loaded)) if is_path else values[one.env].text
             )

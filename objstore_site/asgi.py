@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from django.core.asgi import get_asgi_application
 
-from core.config import default_environment
+from core.config import config, default_environment
+from core.proxies import behind_proxies
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
-application = get_asgi_application()
+application = behind_proxies(get_asgi_application(), config().proxy.trusted, strip_headers=True)

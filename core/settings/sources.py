@@ -83,7 +83,7 @@ def merge_sources(
 
 
 def normalize_key(key: str) -> str:
-    """`S3.Access-Log` is `s3.worker.access_log`."""
+    """`S3.Access-Log` is `s3.access_log`."""
     return key.strip().lower().replace("-", "_")
 
 
@@ -117,7 +117,8 @@ def _file_values(
             else:
                 problems.append(f"{origin} takes one value, not a list")
         elif value is not None:
-            if setting.value_type is Path and not value.startswith(("~", "$home")):
+            is_path = setting.value_type in (Path, Path | None)
+            if is_path and value.strip() and not value.startswith(("~", "$home")):
                 value = str(path.parent / value)
             values[setting.env] = RawValue(value, origin)
     return values

@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Callable
 from fractions import Fraction
+from ipaddress import ip_network
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -152,6 +153,15 @@ def path(raw: str) -> Path:
 
 def words(raw: str) -> tuple[str, ...]:
     return tuple(word.strip() for word in raw.split(",") if word.strip())
+
+
+def optional_path(raw: str) -> Path | None:
+    return path(raw) if raw else None
+
+
+def networks(raw: str) -> tuple[str, ...]:
+    """IP addresses and CIDR networks, separated by commas or spaces."""
+    return tuple(str(ip_network(word)) for word in raw.replace(",", " ").split())
 
 
 def one_of(*allowed: str) -> Callable[[str], str]:

@@ -23,8 +23,9 @@ def make_secret_key(config: Config) -> None:
 
 
 def endpoint(config: Config) -> str:
-    """Where a client on this machine reaches the S3 port."""
-    return f"http://{reachable(config.s3.host)}:{config.s3.port}"
+    """The public S3 URL, or else the URL for clients on this machine."""
+    scheme = "https" if config.tls.cert_file else "http"
+    return config.s3.url or f"{scheme}://{reachable(config.s3.host)}:{config.s3.port}"
 
 
 def read(file: Path) -> dict[str, str]:

@@ -12,8 +12,6 @@ import os
 import select
 import signal
 import subprocess
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -21,6 +19,7 @@ from time import monotonic
 from types import FrameType
 
 from core.config import Config
+from core.tls import server_context
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint
@@ -31,6 +30,7 @@ from objstore_site.local.ports import refuse_taken_ports
 from objstore_site.local.servers import LocalServers
 from objstore_site.local.terminal import Terminal
 from objstore_site.processes import safety
+from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import forget_servers, write_servers
 
@@ -143,9 +143,8 @@ class Runner:
 
     def _wait_until_ready(self) -> None:
         deadline = monotonic() + READY_WITHIN_S
-        url = f"{credentials.endpoint(self.config)}/ready"
         said = 0
-        while reason := _unready(url):
+        while reason := _unready(self.config):
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             if monotonic() > deadline:
@@ -251,6 +250,7 @@ def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ())
     if drives or remembered_drives(config.home):
         config = replace(config, cluster=replace(config.cluster, nodes=1))
     refuse_unusable_settings(config)
+    server_context(config.tls)  # Reject an unusable certificate before anything starts.
     if config.database.url:
         safety.refuse_unsafe_database(config)
     if config.redis.url:
@@ -258,12 +258,7 @@ def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ())
     Runner(config, terminal, drives).run()
 
 
-def _unready(url: str) -> str:
+def _unready(config: Config) -> str:
     """What the gateway says it lacks; empty when it can serve."""
-    try:
-        with urllib.request.urlopen(url, timeout=10):
-            return ""
-    except urllib.error.HTTPError as refusal:
-        return refusal.read(1000).decode(errors="replace")
-    except OSError:
-        return "no response yet"
+    status, reason = probe_gateway(config, timeout_s=10)
+    return "" if status == 200 else reason.strip()

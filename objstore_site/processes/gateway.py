@@ -17,8 +17,10 @@ import logging
 import os
 import signal
 import socket
+import ssl
 import sys
 import time
+from dataclasses import dataclass
 from types import FrameType
 from typing import Any, NoReturn
 
@@ -27,6 +29,8 @@ import uvloop
 from core.config import Config
 from core.errors import ConfigurationError
 from core.io import descriptors
+from core.proxies import behind_proxies
+from core.tls import server_context
 from objstore_site.local import privileges
 from s3.http.connections import Connections
 
@@ -50,12 +54,21 @@ _TURN_S = 0.0005
 _CANNOT_START = 3
 # How long the head of a request may take to come.
 _HEAD_S = 30.0
+_HANDSHAKE_TIMEOUT_S = 10.0
+
+
+@dataclass(frozen=True)
+class _Listener:
+    """Created before forking, so a worker can start while the certificate files are invalid."""
+
+    tls: ssl.SSLContext | None
+    sock: socket.socket
 
 
 def serve(config: Config) -> None:
     """Serve S3 until told to stop."""
     descriptors.allow_many()
-    listener = _listen(config)
+    listener = _Listener(server_context(config.tls), _listen(config))
     # By name: models cannot be imported before Django's registry is filled. Before the workers
     # are forked: they share its memory, and one that is replaced is ready at once.
     application = importlib.import_module("objstore_site.s3_asgi").app
@@ -96,7 +109,7 @@ class _Parent:
     they need is merely away.
     """
 
-    def __init__(self, config: Config, listener: socket.socket, application: Any) -> None:
+    def __init__(self, config: Config, listener: _Listener, application: Any) -> None:
         self._config = config
         self._listener = listener
         self._application = application
@@ -185,7 +198,7 @@ def _listen(config: Config) -> socket.socket:
         ) from why
 
 
-def _work(config: Config, listener: socket.socket, application: Any, parent: int) -> NoReturn:
+def _work(config: Config, listener: _Listener, application: Any, parent: int) -> NoReturn:
     """The life of a worker process; never returns to its parent's code."""
     code = 1
     try:
@@ -202,7 +215,7 @@ def _work(config: Config, listener: socket.socket, application: Any, parent: int
         os._exit(code)
 
 
-async def _serve(config: Config, listener: socket.socket, application: Any) -> int:
+async def _serve(config: Config, listener: _Listener, application: Any) -> int:
     """Open the store, serve its port, close it again; the exit code."""
     told = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -217,13 +230,20 @@ async def _serve(config: Config, listener: socket.socket, application: Any) -> i
         log.exception("the gateway cannot start")
         return _CANNOT_START
     connections = Connections(
-        application,
+        behind_proxies(application, config.proxy.trusted),
         keep_alive_s=config.s3.keep_alive_s,
         head_s=min(_HEAD_S, config.s3.keep_alive_s),
         stall_s=config.s3.idle_timeout_s,
-        refusing=application.refuse,
+        refusing=behind_proxies(application.refuse, config.proxy.trusted),
     )
-    server = await loop.create_server(connections, sock=listener, backlog=config.s3.backlog)
+    server = await loop.create_server(
+        connections,
+        sock=listener.sock,
+        backlog=config.s3.backlog,
+        ssl=listener.tls,
+        ssl_handshake_timeout=_HANDSHAKE_TIMEOUT_S if listener.tls else None,
+        ssl_shutdown_timeout=config.s3.idle_timeout_s if listener.tls else None,
+    )
     watching = asyncio.create_task(connections.watch())
     broken = asyncio.create_task(application.wait_until_broken())
     broken.add_done_callback(lambda _: told.set())

@@ -10,14 +10,12 @@ import logging
 import signal
 import socket
 import sys
-import urllib.error
-import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import FrameType
 
 from core.config import config
 from core.observability import logs, metrics
-from objstore_site.running import reachable
+from objstore_site.processes.readiness import probe_gateway
 
 log = logging.getLogger(__name__)
 READY_WITHIN_S = 5
@@ -38,7 +36,7 @@ class Handler(BaseHTTPRequestHandler):
         elif path == "/health":
             self._answer(200, "OK\n")
         elif path == "/ready":
-            self._answer(*ask_gateway())
+            self._answer(*probe_gateway(config(), READY_WITHIN_S))
         else:
             self._answer(404, "Not found.\n")
 
@@ -55,18 +53,6 @@ class Handler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:
         log.debug(format, *args)
-
-
-def ask_gateway() -> tuple[int, str]:
-    """The gateway's `/ready`."""
-    url = f"http://{reachable(config().s3.host)}:{config().s3.port}/ready"
-    try:
-        with urllib.request.urlopen(url, timeout=READY_WITHIN_S) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as refused:
-        return refused.code, refused.read().decode(errors="replace")
-    except OSError as why:
-        return 503, f"The gateway is unreachable: {why}\n"
 
 
 def main() -> None:

@@ -69,10 +69,12 @@ class Connection(asyncio.Protocol):
     __slots__ = (
         "_connections", "_has_begun", "_headers", "_in_head", "_is_broken", "_is_eof", "_parser",
         "_peer", "_reading", "_since", "_skipped", "_stalled_since", "_start", "_unfinished",
-        "_unparsed", "_untaken", "_url", "_waiting", "answering", "loop", "transport", "unread",
+        "_unparsed", "_untaken", "_url", "_waiting", "answering", "is_tls", "loop", "transport",
+        "unread",
     )  # fmt: skip
 
     transport: asyncio.Transport
+    is_tls: bool
 
     def __init__(self, connections: Company) -> None:
         self._connections = connections
@@ -98,6 +100,7 @@ class Connection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
         self._peer = transport.get_extra_info("peername")
+        self.is_tls = transport.get_extra_info("ssl_object") is not None
         self._connections.came(self)
 
     def connection_lost(self, _: Exception | None) -> None:
@@ -156,7 +159,8 @@ class Connection(asyncio.Protocol):
         self._connections.write_now()
         if self._reading is not None:
             self._reading.lose()
-        return self.answering is not None
+        # The TLS transport cannot stay half-closed.
+        return self.answering is not None and not self.is_tls
 
     def pause_writing(self) -> None:
         self.unread = self.loop.create_future()
@@ -274,7 +278,13 @@ class Connection(asyncio.Protocol):
         path, _, query = url.partition(b"?")
         parser = self._parser
         return http_scope(
-            parser.get_http_version(), parser.get_method(), path, query, self._headers, self._peer
+            parser.get_http_version(),
+            parser.get_method(),
+            path,
+            query,
+            self._headers,
+            self._peer,
+            is_tls=self.is_tls,
         )
 
     def _end(self, *, is_read: bool) -> None:
@@ -286,7 +296,8 @@ class Connection(asyncio.Protocol):
             transport.close()
             return
         self._is_broken = self._has_begun = True
-        transport.write_eof()
+        if not self.is_tls:
+            transport.write_eof()
         transport.resume_reading()
 
     def _stay(self) -> None:

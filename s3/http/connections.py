@@ -10,12 +10,14 @@ import asyncio
 import logging
 
 from core.io import descriptors
+from s3.http import unsent
 from s3.http.connection import Connection
 from s3.http.exchange import Application, bare_refusal
 
 log = logging.getLogger("s3.connections")
 
 _TELL_EVERY_S = 60.0
+_DRAIN_POLL_S = 0.25
 
 
 class Connections:
@@ -67,7 +69,19 @@ class Connections:
             one.stop()
         if self.open:
             self._all_gone = asyncio.get_running_loop().create_future()
-            await self._all_gone
+            await self._drain(self._all_gone)
+
+    async def _drain(self, all_gone: asyncio.Future[None]) -> None:
+        """Wait for connections to close, but not for close_notify from idle TLS clients."""
+        previous: set[Connection] = set()
+        while not all_gone.done():
+            closing = [one for one in self.open if one.is_tls and one.answering is None]
+            flushed = {one for one in closing if not unsent.size(one.transport)}
+            # Checked twice, because the buffer between TLS and the kernel cannot be inspected.
+            for one in flushed & previous:
+                one.transport.abort()
+            previous = flushed
+            await asyncio.wait([all_gone], timeout=_DRAIN_POLL_S)
 
     def write_later(self, one: Connection, last: bytes) -> None:
         """Write the end of an answer when this turn of the loop is over.

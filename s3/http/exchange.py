@@ -48,14 +48,21 @@ _BODILESS = frozenset({204, 304})
 
 
 def http_scope(
-    version: str, method: bytes, path: bytes, query: bytes, headers: Headers, peer: object
+    version: str,
+    method: bytes,
+    path: bytes,
+    query: bytes,
+    headers: Headers,
+    peer: object,
+    *,
+    is_tls: bool,
 ) -> Message:
     """What ASGI says of a request before its body."""
     return {
         "type": "http",
         "http_version": version,
         "method": method.decode("ascii"),
-        "scheme": "http",
+        "scheme": "https" if is_tls else "http",
         "raw_path": path,
         "query_string": query,
         "headers": headers,
@@ -67,6 +74,7 @@ class Line(Protocol):
     """What an exchange needs of its connection."""
 
     transport: asyncio.Transport
+    is_tls: bool
     loop: asyncio.AbstractEventLoop
     answering: Exchange | None
     # There while the client has not read enough of what was sent.
@@ -226,7 +234,8 @@ class Refusal(Exchange):
         peer: object,
     ) -> None:
         shown = url.partition(b"?")[0][:_SHOWN_BYTES]
-        scope = http_scope("1.1", method, shown, b"", headers, peer) | {"status": status}
+        scope = http_scope("1.1", method, shown, b"", headers, peer, is_tls=connection.is_tls)
+        scope["status"] = status
         super().__init__(connection, scope, keeps_alive=False)
         self.is_whole = True
         self._answers = answers

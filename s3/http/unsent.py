@@ -13,6 +13,8 @@ def size(transport: asyncio.Transport) -> int:
     """Bytes that wait here and in the kernel, those on their way included (tcp(7), SIOCOUTQ)."""
     waiting = transport.get_write_buffer_size()
     sock = transport.get_extra_info("socket")
+    if sock is None:  # a TLS transport that has just lost its connection
+        return waiting
     with suppress(OSError, ValueError):  # closed at this moment
         waiting += int.from_bytes(ioctl(sock.fileno(), TIOCOUTQ, bytes(4)), sys.byteorder)
     return waiting

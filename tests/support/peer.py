@@ -35,7 +35,7 @@ class Wire:
         return b"".join(self.writes)
 
     def get_extra_info(self, name: str) -> object:
-        return self if name == "socket" else ("127.0.0.1", 5)
+        return {"socket": self, "peername": ("127.0.0.1", 5)}.get(name)
 
     def fileno(self) -> int:
         return -1  # no kernel holds anything

@@ -1,0 +1,79 @@
+"""Server-side TLS with a certificate that is reloaded when its files change."""
+
+from __future__ import annotations
+
+import logging
+import ssl
+from pathlib import Path
+from typing import NoReturn
+
+from core.config import Tls
+from core.errors import ConfigurationError
+
+log = logging.getLogger(__name__)
+
+
+def server_context(settings: Tls) -> ssl.SSLContext | None:
+    """A context for any server, or None if TLS is off. Unusable files raise `ConfigurationError`.
+
+    Each handshake checks the files, so reloading needs no thread or signal and survives a fork.
+    """
+    if settings.cert_file is None:
+        if settings.key_file is not None:
+            raise ConfigurationError("OBJSTORE_TLS_KEY_FILE requires OBJSTORE_TLS_CERT_FILE.")
+        return None
+    reloader = _Reloader(settings.cert_file, settings.key_file or settings.cert_file)
+    # OpenSSL also calls this for clients that send no server name.
+    reloader.context.sni_callback = reloader.on_handshake
+    return reloader.context
+
+
+class _Reloader:
+    """Holds the last valid pair. Each gets a new context, because a failed load damages one."""
+
+    def __init__(self, cert_file: Path, key_file: Path) -> None:
+        self._files = cert_file, key_file
+        self._loaded = self._reported = self._file_versions()
+        self.context = _load(*self._files)
+
+    def on_handshake(self, connection: ssl.SSLObject | ssl.SSLSocket, *_: object) -> None:
+        versions = self._file_versions()
+        if versions != self._loaded:
+            try:
+                self.context = _load(*self._files)
+            except ConfigurationError as error:
+                if versions != self._reported:
+                    log.error("Keeping the previous TLS certificate. %s", error.message)
+            else:
+                self._loaded = versions
+                log.info("TLS certificate reloaded")
+            self._reported = versions
+        connection.context = self.context
+
+    def _file_versions(self) -> list[tuple[int, int, int]] | None:
+        try:
+            stats = [path.stat() for path in self._files]
+        except OSError:
+            return None  # Loading reports the reason.
+        return [(stat.st_ino, stat.st_size, stat.st_ctime_ns) for stat in stats]
+
+
+def _load(cert_file: Path, key_file: Path) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.options |= ssl.OP_NO_RENEGOTIATION
+    context.set_alpn_protocols(["http/1.1"])
+    try:
+        context.load_cert_chain(cert_file, key_file, password=_reject_passphrase)
+    except ssl.SSLError as error:
+        reason = f"expected a PEM certificate and its key ({error.reason or 'invalid PEM'})"
+    except (OSError, ValueError) as error:
+        reason = str(error)
+    else:
+        return context
+    raise ConfigurationError(f"Cannot load certificate {cert_file} with key {key_file}: {reason}.")
+
+
+def _reject_passphrase() -> NoReturn:
+    # Without a callback, OpenSSL would block on a terminal prompt.
+    raise ValueError("keys with a passphrase are not supported")
