@@ -12,6 +12,8 @@ import psycopg
 import pytest
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.loader import MigrationLoader
 
 from objstore_site import functions
 from objstore_site.local.waiting import wait_until
@@ -50,6 +52,18 @@ SCHEMA = {
         SELECT concat_ws(' ', relname, reloptions) FROM pg_class
         WHERE relnamespace = {_OURS} AND reloptions IS NOT NULL""",
 }
+
+
+@pytest.fixture(autouse=True)
+def repeat_only_catch_up(monkeypatch):
+    """After FORGET_SINCE_CATCH_UP, later migrations are only recorded: they cannot run twice."""
+    apply = MigrationExecutor.apply_migration
+
+    def apply_or_record(executor, state, migration, **_):
+        return apply(executor, state, migration, fake=not migration.name.endswith("catch_up"))
+
+    monkeypatch.setattr(MigrationExecutor, "apply_migration", apply_or_record)
+    monkeypatch.setattr(MigrationLoader, "check_consistent_history", lambda *_: None)
 
 
 @pytest.mark.parametrize("old", OLD, ids=[file.stem for file in OLD])
