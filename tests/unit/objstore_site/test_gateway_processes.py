@@ -48,7 +48,7 @@ class Application:
 
 s3 = SimpleNamespace(host="127.0.0.1", port=0, workers=2, backlog=16, keep_alive_s=60.0,
                      idle_timeout_s=60.0)
-config = SimpleNamespace(s3=s3)
+config = SimpleNamespace(s3=s3, proxy=SimpleNamespace(trusted=()))
 if "patient" in sys.argv:
     # Whoever dies after the first died young, and is replaced in an hour.
     gateway.AGAIN_AFTER_S = gateway.LONGEST_AGAIN_AFTER_S = gateway.SETTLED_AFTER_S = 3600.0
