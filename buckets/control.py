@@ -13,6 +13,8 @@ from uuid import UUID
 
 from django.db import IntegrityError, connection, transaction
 
+from buckets.configuration.access import PublicAccessBlock
+from buckets.configuration.document import Document
 from buckets.models import (
     DOCUMENT_KINDS,
     ENABLED,
@@ -84,7 +86,7 @@ def create(
 
 def delete(bucket_id: UUID, *, actor: str = "") -> None:
     """Delete an empty bucket; its open uploads and its documents go with it."""
-    with _locked(bucket_id) as bucket:
+    with locked(bucket_id) as bucket:
         if not _is_empty(bucket_id):
             raise BucketNotEmpty(bucket_name=bucket.name)
         try:
@@ -100,7 +102,7 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
     """Enable or suspend versioning; there is no way back to neither."""
     if status not in (ENABLED, SUSPENDED):
         raise IllegalVersioningConfigurationException()
-    with _locked(bucket_id) as bucket:
+    with locked(bucket_id) as bucket:
         if bucket.object_lock and status != ENABLED:
             raise InvalidBucketState(
                 "An Object Lock configuration is present on this bucket, so the versioning state "
@@ -122,17 +124,24 @@ def set_durability(
     """
     settings = {"storage_policy": storage_policy and policy(storage_policy).name, "ack": ack}
     changed = {name: value for name, value in settings.items() if value}
-    with _locked(bucket_id) as bucket:
+    with locked(bucket_id) as bucket:
         for name, value in changed.items():
             setattr(bucket, name, value)
         bucket.save(update_fields=list(changed))
         audit.record(actor, "bucket.durability", bucket.name, **changed)
 
 
+def configure(bucket_id: UUID, document: Document, *, actor: str = "") -> None:
+    """Set one part of the configuration, unless it conflicts with the others."""
+    with locked(bucket_id) as bucket:
+        BucketView.of(bucket).configuration.check(document)
+        put_document(bucket_id, document.KIND, document.dumps(), actor=actor)
+
+
 def put_document(bucket_id: UUID, kind: str, body: str, *, actor: str = "") -> None:
     """Keep `body` as the bucket's document of that kind."""
     assert kind in DOCUMENT_KINDS, kind
-    with _locked(bucket_id) as bucket:
+    with locked(bucket_id) as bucket:
         BucketDocument.objects.update_or_create(bucket=bucket, kind=kind, defaults={"body": body})
         audit.record(actor, "bucket.document.put", bucket.name, kind=kind)
 
@@ -141,7 +150,7 @@ def change_document(
     bucket_id: UUID, kind: str, change: Callable[[str | None], str], *, actor: str = ""
 ) -> None:
     """Keep what `change` makes of the bucket's document of that kind; nobody comes between."""
-    with _locked(bucket_id) as bucket:
+    with locked(bucket_id) as bucket:
         kept = BucketDocument.objects.filter(bucket=bucket, kind=kind).first()
         put_document(bucket_id, kind, change(kept.body if kept else None), actor=actor)
 
@@ -149,9 +158,13 @@ def change_document(
 def delete_document(bucket_id: UUID, kind: str, *, actor: str = "") -> None:
     """Forget the bucket's document of that kind, if there is one."""
     assert kind in DOCUMENT_KINDS, kind
-    with _locked(bucket_id) as bucket:
+    with locked(bucket_id) as bucket:
         number, _ = BucketDocument.objects.filter(bucket=bucket, kind=kind).delete()
-        if number:
+        lifts_default = kind == PublicAccessBlock.KIND and bucket.legacy_acls
+        if lifts_default:
+            bucket.legacy_acls = False
+            bucket.save()
+        if number or lifts_default:
             audit.record(actor, "bucket.document.delete", bucket.name, kind=kind)
 
 
@@ -174,7 +187,7 @@ def list_for(tenant_id: UUID, prefix: str, after: str, limit: int) -> list[Bucke
 
 
 @contextmanager
-def _locked(bucket_id: UUID) -> Iterator[Bucket]:
+def locked(bucket_id: UUID) -> Iterator[Bucket]:
     """The row, in a transaction that holds the bucket's lock exclusively; the lock comes first."""
     with transaction.atomic():
         with connection.cursor() as cursor:

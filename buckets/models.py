@@ -59,6 +59,12 @@ class Bucket(models.Model):
     storage_policy = models.TextField(default="ec-6-3")
     ack = models.TextField(choices=[(FAST, FAST), (STRICT, STRICT)], default=FAST)
     object_lock = models.BooleanField(default=False)
+    # The defaults differ: only rows of a release that did not enforce ACLs lack this column.
+    legacy_acls = models.BooleanField(
+        default=False,
+        db_default=True,
+        help_text="Ignore public ACLs until the public access block is set or deleted.",
+    )
     revision = models.BigIntegerField(default=0, editable=False)
     created = models.DateTimeField(db_default=Now())
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING
 from uuid import UUID
+
+from buckets.configuration.bucket import BucketConfiguration
 
 if TYPE_CHECKING:
     from buckets.models import Bucket
@@ -29,6 +31,12 @@ class BucketView:
     documents: dict[str, str]
     created: datetime
     revision: int
+    legacy_acls: bool = False
+    configuration: BucketConfiguration = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        parsed = BucketConfiguration(self.name, self.canonical_id, self.documents, self.legacy_acls)
+        object.__setattr__(self, "configuration", parsed)
 
     @classmethod
     def of(cls, bucket: Bucket) -> BucketView:
@@ -49,6 +57,7 @@ class BucketView:
             documents={document.kind: document.body for document in bucket.documents.all()},
             created=bucket.created,
             revision=bucket.revision,
+            legacy_acls=bucket.legacy_acls,
         )
 
 

@@ -42,6 +42,8 @@ TABLES = (
     Table("tenant"),
     Table("account_user"),
     Table("access_key", secret=("secret",)),
+    Table("api_token", secret=("digest",)),
+    Table("console_account"),
     Table("audit", "audit"),
     Table("default_policy"),
     Table("zone", "place"),

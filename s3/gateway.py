@@ -35,7 +35,7 @@ from core.observability import metrics
 from objects.store import Store
 from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
-from s3.handlers import absent
+from s3.handlers import absent, cors
 from s3.matching import is_ignored, match
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
 from s3.request import headers as request_headers
@@ -135,6 +135,8 @@ class Gateway:
                     log.exception("request failed", extra={"request_id": call.request_id})
                 reply = await self._error_reply(call, error, incoming, receive)
                 headers = self._headers(call, reply, incoming)
+            if "origin" in call.headers:
+                headers += await cors.response_headers(call, self._store, reply.status)
             await self._send(call, reply, headers, receive, send)
             status = reply.status
         except _ClientGone:
@@ -350,6 +352,7 @@ def _new_call(scope: Scope, request_id: str) -> Call:
     call.query = {}
     call.bucket = call.key = call.caller = call.signature = None
     call.operation = _UNMATCHED
+    call.auth_type = call.signature_version = None
     call.host = ""
     call.body = EMPTY
     call.bytes_in = call.bytes_out = 0

@@ -52,6 +52,7 @@ class Call:
     """
 
     __slots__ = (
+        "auth_type",
         "body",
         "bucket",
         "bytes_in",
@@ -72,6 +73,7 @@ class Call:
         "request_id",
         "secure",
         "signature",
+        "signature_version",
         "started",
     )
 
@@ -91,6 +93,8 @@ class Call:
     payload_sha256: str | None
     request_id: str
     signature: Any
+    auth_type: str | None
+    signature_version: str | None
     peer: str
     secure: bool
     started: float
@@ -131,7 +135,7 @@ class Reply:
 
 Handler = Callable[[Call, Any], Awaitable[Reply]]
 Level = Literal["service", "control", "bucket", "object"]
-BodyKind = Literal["none", "xml", "payload"]
+BodyKind = Literal["none", "xml", "payload", "form"]
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

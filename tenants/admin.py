@@ -15,8 +15,9 @@ from django.db.models import JSONField
 from core.errors import StoreError
 from django_common.admin_base import KeptAdmin
 from django_common.admin_lists import LongList
-from tenants import access, accounts
+from tenants import accounts
 from tenants.models import AccessKey, AccountUser, Audit, Tenant
+from tenants.policy.parser import validate_user_policy
 
 
 class _TenantForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is not generic
@@ -47,7 +48,7 @@ class _UserForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is n
     def clean_policy(self) -> Any:
         policy = self.cleaned_data["policy"]
         with _refusals():
-            access.compile_policy(policy)
+            validate_user_policy(policy)
         if "\\u0000" in json.dumps(policy):
             raise forms.ValidationError("The value contains a character that cannot be stored.")
         return policy

@@ -103,6 +103,59 @@ class AccessKey(models.Model):
         return self.id
 
 
+class Role(models.TextChoices):
+    """What a token or a console user may manage. Policies and ACLs decide about data."""
+
+    OPERATOR = "operator"
+    TENANT_ADMIN = "tenant_admin"
+    TENANT_USER = "tenant_user"
+
+
+class ApiToken(models.Model):
+    """A bearer token. Only its SHA-256 digest is stored."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    name = models.TextField()
+    digest = models.TextField(unique=True, editable=False)
+    user = models.ForeignKey(AccountUser, on_delete=models.CASCADE, related_name="tokens")
+    role = models.TextField(choices=Role.choices)
+    scopes = models.JSONField(help_text="Some of read, write, delete and admin.")
+    buckets = models.JSONField(default=list, blank=True, help_text="Bucket names; empty for all.")
+    revoked = models.BooleanField(default=False)
+    expires_at = models.DateTimeField(null=True, blank=True)
+    revision = models.BigIntegerField(default=0, editable=False)
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "api_token"
+        verbose_name = "API token"
+        constraints = [
+            models.CheckConstraint(condition=Q(role__in=Role.values), name="api_token_role")
+        ]
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class ConsoleAccount(models.Model):
+    """Links a console log-in to a tenant's user. A superuser is an operator without one."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    login = models.OneToOneField("auth.User", on_delete=models.CASCADE, related_name="account")
+    user = models.ForeignKey(AccountUser, on_delete=models.CASCADE, related_name="console_accounts")
+    role = models.TextField(choices=Role.choices)
+    revision = models.BigIntegerField(default=0, editable=False)
+
+    class Meta:
+        db_table = "console_account"
+        constraints = [
+            models.CheckConstraint(condition=Q(role__in=Role.values), name="console_account_role")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.login} as {self.user}"
+
+
 class Audit(models.Model):
     """One management action: who did what to whom."""
 

@@ -1,25 +1,34 @@
-"""Who makes a request: an access key and everything that is decided from it."""
+"""Who makes a request: an access key, an API token, a console user or the system.
+
+An anonymous request has no caller. Each caller has a credential id, by which look-ups find it and
+commits check it again: the id of an access key, or one made by `token_credential` or
+`console_credential`. Those contain colons, which an access key's id cannot.
+"""
 
 from __future__ import annotations
 
 from datetime import datetime
 from uuid import UUID
 
-from tenants.access import Policy
+from tenants.policy.statements import EVERYONE, Policy
 
 
 class Caller:
-    """One access key with its user and tenant, as of one revision. Cached; never changed."""
+    """One credential with its user and tenant, as of one revision. Cached; never changed."""
 
     __slots__ = (
         "account_id",
+        "arn",
         "canonical_id",
         "display_name",
         "enabled",
         "expires_at",
         "is_root",
         "key_id",
+        "names",
+        "own_names",
         "policy",
+        "scope",
         "secret",
         "suspended",
         "tenant_id",
@@ -43,6 +52,7 @@ class Caller:
         canonical_id: str,
         display_name: str,
         suspended: bool,
+        scope: Policy | None = None,
     ) -> None:
         self.key_id = key_id
         self.secret = secret
@@ -57,6 +67,12 @@ class Caller:
         self.canonical_id = canonical_id
         self.display_name = display_name
         self.suspended = suspended
+        # A token can do only what both its user and its scope allow.
+        self.scope = scope
+        self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else f"user/{user_name}")
+        # How a bucket policy can name this user; and this user or its whole tenant.
+        self.own_names = (EVERYONE, self.arn)
+        self.names = (*self.own_names, account_id, canonical_id)
 
     def __repr__(self) -> str:
         # Never the secret: a Caller may end up in a traceback.
@@ -71,3 +87,35 @@ class Caller:
             and not self.suspended
             and (self.expires_at is None or now < self.expires_at.timestamp())
         )
+
+
+# Background jobs and management commands. No policy restricts it.
+SYSTEM = Caller(
+    key_id="system:",
+    secret="",
+    enabled=True,
+    expires_at=None,
+    user_id=UUID(int=0),
+    user_name="system",
+    is_root=True,
+    policy=Policy([]),
+    tenant_id=UUID(int=0),
+    account_id="",
+    canonical_id="",
+    display_name="system",
+    suspended=False,
+)
+
+
+def token_credential(token_id: UUID, user_id: UUID) -> str:
+    """A token acting as a tenant's user: its own user, or any user for an operator's token."""
+    return f"token:{token_id}:{user_id}"
+
+
+def console_credential(login_id: int, user_id: UUID) -> str:
+    """A console user acting as a tenant's user: the linked one, or any user for an operator."""
+    return f"console:{login_id}:{user_id}"
+
+
+def is_access_key(credential: str) -> bool:
+    return ":" not in credential

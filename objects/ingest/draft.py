@@ -59,7 +59,7 @@ class Draft:
     metadata: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
     storage_class: str = "STANDARD"
-    acl: str | None = None
+    acl: str | None = None  # `Acl.dumps()`
     content_md5: bytes | None = None  # raw digest
     sha256: str | None = None  # hex digest the client signed
     checksum: ChecksumClaim | None = None

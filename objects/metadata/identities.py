@@ -14,24 +14,16 @@ from typing import Any, Generic, TypeVar
 from buckets.values import BucketView
 from core.db.pools import MISC, Lanes
 from core.observability import metrics
-from tenants.access import compile_policy
+from tenants.callers import CALLER, caller_from_row
 from tenants.keyring import Keyring
 from tenants.principal import Caller
 
 Value = TypeVar("Value")
 
-_CALLER = """
-SELECT k.revision, u.revision, t.revision, k.id, k.secret, k.enabled, k.expires_at,
-       u.id, u.name, u.is_root, u.policy, u.suspended, t.id, t.account_id, t.canonical_id,
-       t.display_name, t.suspended
-FROM access_key k,
-     LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u,
-     LATERAL (SELECT * FROM tenant WHERE id = u.tenant_id OFFSET 0) t
-WHERE k.id = %s
-"""
 _BUCKET = """
 SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canonical_id,
        o.display_name, b.region, b.versioning, b.storage_policy, b.ack, b.object_lock, b.created,
+       b.legacy_acls,
        (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id)
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
@@ -115,28 +107,10 @@ def callers(lanes: Lanes, keyring: Keyring, room: int) -> Remembered[Caller]:
     """The cache of access keys: revisions of key, user, tenant."""
 
     async def load(access_key: str) -> tuple[tuple[int, ...], Caller] | None:
-        row = await lanes.fetch_one(MISC, _CALLER, (access_key,))
+        row = await lanes.fetch_one(MISC, CALLER, (access_key,))
         if row is None:
             return None
-        (
-            key_id, sealed, enabled, expires_at, user_id, user_name, is_root, policy,
-            user_suspended, tenant_id, account_id, canonical_id, display_name, tenant_suspended,
-        ) = row[3:]  # fmt: skip
-        return row[:3], Caller(
-            key_id=key_id,
-            secret=keyring.open(sealed, key_id),
-            enabled=enabled,
-            expires_at=expires_at,
-            user_id=user_id,
-            user_name=user_name,
-            is_root=is_root,
-            policy=compile_policy(policy),
-            tenant_id=tenant_id,
-            account_id=account_id,
-            canonical_id=canonical_id,
-            display_name=display_name,
-            suspended=user_suspended or tenant_suspended,
-        )
+        return row[:3], caller_from_row(row, keyring)
 
     return Remembered("access_keys", load, room)
 
@@ -150,7 +124,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             return None
         (
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
-            storage_policy, ack, object_lock, created, documents,
+            storage_policy, ack, object_lock, created, legacy_acls, documents,
         ) = row[2:]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
@@ -166,6 +140,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             object_lock=object_lock,
             documents=documents or {},
             created=created,
+            legacy_acls=legacy_acls,
             revision=row[0],
         )
 

@@ -12,7 +12,7 @@ from objects.metadata.extents import ExtentRow
 
 _UPLOAD = """
 SELECT id, bucket_id, key, initiated, headers, metadata, tags, acl, storage_class, storage_policy,
-       checksum_algorithm, checksum_type, state, completed, version_id
+       checksum_algorithm, checksum_type, state, completed, version_id, initiator_id, owner_id
 FROM upload_by_id(%s) WHERE bucket_id = %s AND key = %s
 """
 _PARTS_AFTER = """
@@ -53,6 +53,8 @@ class Upload:
     state: str
     completed: Any
     version_id: UUID | None
+    initiator_id: UUID | None = None
+    owner_id: UUID | None = None
 
     @property
     def upload_id(self) -> str:

@@ -28,6 +28,7 @@ from objects.services import read
 from objects.services.multipart import part_draft, part_row
 from objects.services.write import commit_taken, described
 from objects.store import Store
+from objects.validation import check_object
 
 MAX_COPY_BYTES = 5 << 30
 # More extents than these are not shared: copies of copied parts would double them each time.
@@ -58,7 +59,8 @@ async def copy(
             f" source: {MAX_COPY_BYTES}"
         )
     version_id = new_id()
-    made = described(version_id, bucket, key, draft)
+    check_object(key, draft)
+    made = described(version_id, target, key, draft)
     row = Row("put", target, key, made, conditions=draft.conditions.as_json())
     may_share = _may_share(version, bucket.storage_policy, 0, version.size)
     if may_share and _has(version, checksum_algorithm):

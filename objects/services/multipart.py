@@ -20,6 +20,7 @@ from core import failpoints
 from core.errors import InvalidRequest, NoSuchUpload, SlowDown
 from core.io.streams import Body
 from core.names import new_id
+from objects.access.ownership import owner_of_new, writer_of
 from objects.ingest.draft import Conditions, Draft, Written
 from objects.metadata import queries, wire
 from objects.metadata.commits import Row
@@ -30,6 +31,7 @@ from objects.services import assembly
 from objects.services.assembly import ListedPart
 from objects.services.write import commit_taken
 from objects.store import Store
+from objects.validation import check_object, check_size
 
 COMPLETING = failpoints.declare(
     "complete.before_commit",
@@ -58,6 +60,7 @@ async def create(
     """Begin an upload that holds everything of the object but its bytes; the id clients use."""
     bucket = found.bucket
     assert bucket is not None
+    check_object(key, draft)
     upload_id = new_id()
     caller = found.caller
     row = Row(
@@ -69,7 +72,7 @@ async def create(
             "bucket_id": bucket.id,
             "key": key,
             "initiator_id": caller.user_id if caller else None,
-            "owner_id": caller.tenant_id if caller else None,
+            "owner_id": writer_of(found),
             "headers": draft.headers,
             "metadata": draft.metadata,
             "tags": draft.tags,
@@ -91,6 +94,7 @@ async def upload_part(
     store: Store, found: Found, key: str, upload_id: str, number: int, body: Body, draft: Draft
 ) -> Written:
     """Store one part, in place of any earlier one of its number."""
+    check_size(body.length, store.config.limits)
     upload = await _open_upload(store, found, key, upload_id)
     assert found.bucket is not None
     part_id = new_id()
@@ -176,7 +180,7 @@ async def complete(
             "complete",
             found,
             key,
-            _version_of(upload, version_id, assembled),
+            _version_of(found, upload, version_id, assembled),
             conditions=conditions.as_json(),
         )
         await COMPLETING.reach()
@@ -218,7 +222,10 @@ def _check_claims(
         assembly.check_whole(assembled, *checksum)
 
 
-def _version_of(upload: Upload, version_id: UUID, assembled: assembly.Assembled) -> dict[str, Any]:
+def _version_of(
+    found: Found, upload: Upload, version_id: UUID, assembled: assembly.Assembled
+) -> dict[str, Any]:
+    assert found.bucket is not None
     return {
         "id": version_id,
         "bucket_id": upload.bucket_id,
@@ -236,6 +243,7 @@ def _version_of(upload: Upload, version_id: UUID, assembled: assembly.Assembled)
         "storage_class": upload.storage_class,
         "storage_policy": upload.storage_policy,
         "acl": upload.acl,
+        "owner_id": owner_of_new(found.bucket, upload.owner_id, upload.acl),
         "lock_hold": False,
     }
 

@@ -1,19 +1,28 @@
-"""The tags of a version: replaced as a whole, without a new version."""
+"""The tags and the ACL of a version: replaced as a whole, without a new version."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
+from buckets.configuration.acl import Acl
 from core.errors import NoSuchKey, NoSuchVersion
+from objects.authorization import require_acl_accepted
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.store import Store
+from objects.validation import object_tags
 
 
 async def put(store: Store, found: Found, key: str, tags: Mapping[str, str]) -> None:
     """Give the version that was looked up these tags; ETag and Last-Modified stay."""
-    await amend(store, found, key, {"tags": tags})
+    await amend(store, found, key, {"tags": object_tags(tags.items())})
+
+
+async def put_acl(store: Store, found: Found, key: str, acl: Acl) -> None:
+    """Replace the ACL of the version that was looked up."""
+    require_acl_accepted(found, acl)
+    await amend(store, found, key, {"acl": acl.dumps()})
 
 
 async def amend(store: Store, found: Found, key: str, changed: Mapping[str, object]) -> None:

@@ -9,13 +9,15 @@ from core import failpoints
 from core.errors import SlowDown
 from core.io.streams import Body, Whole
 from core.names import new_id
+from objects.access.ownership import owner_of_new, writer_of
 from objects.ingest.draft import Draft, Written
 from objects.ingest.intake import Taken
 from objects.metadata import wire
 from objects.metadata.commits import Outcome, Row
-from objects.metadata.found import BucketView, Found
+from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.store import Store
+from objects.validation import check_object, check_size
 
 COMMITTED = failpoints.declare(
     "put.committed", point="C8", doc="A version is committed, its client has not been told."
@@ -27,11 +29,13 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     """Make `body` the latest version of `key`; durable and visible when this returns."""
     bucket = found.bucket
     assert bucket is not None
+    check_object(key, draft)
+    check_size(body.length, store.config.limits)
     version_id = new_id()
     taken = await store.intake.take(
         body, draft, policy=bucket.storage_policy, ack=bucket.ack, name=version_id
     )
-    made = described(version_id, bucket, key, draft)
+    made = described(version_id, found, key, draft)
     made["size"] = taken.size
     made["etag"] = taken.etag
     made["checksums"] = taken.checksum
@@ -48,8 +52,10 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     )
 
 
-def described(version_id: UUID, bucket: BucketView, key: str, draft: Draft) -> dict[str, Any]:
+def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[str, Any]:
     """The columns of a new version that do not come from its bytes."""
+    bucket = found.bucket
+    assert bucket is not None
     return {
         "id": version_id,
         "bucket_id": bucket.id,
@@ -60,6 +66,7 @@ def described(version_id: UUID, bucket: BucketView, key: str, draft: Draft) -> d
         "storage_class": draft.storage_class,
         "storage_policy": bucket.storage_policy,
         "acl": draft.acl,
+        "owner_id": owner_of_new(bucket, writer_of(found), draft.acl),
         "lock_hold": False,
     }
 

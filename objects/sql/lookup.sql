@@ -19,11 +19,17 @@
 -- is looked for once for all their keys. Without a version id the current version is meant, with the nil uuid
 -- the null one; a key that is null is a question about no version.
 
+-- The first migration runs this file before delegated_credential exists.
+SET LOCAL check_function_bodies = off;
+
 CREATE OR REPLACE FUNCTION caller_revisions(the_key text)
 RETURNS TABLE (key_revision bigint, user_revision bigint, tenant_revision bigint) LANGUAGE sql STABLE AS $$
     SELECT k.revision, u.revision, (SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id)
-    FROM access_key k, LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u
-    WHERE k.id = the_key OFFSET 0
+    FROM (SELECT revision, user_id FROM access_key WHERE id = the_key
+          UNION ALL
+          SELECT revision, user_id FROM delegated_credential(the_key) WHERE strpos(the_key, ':') > 0) k,
+         LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u
+    OFFSET 0
 $$;
 
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)

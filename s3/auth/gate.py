@@ -32,13 +32,14 @@ from core.errors import (
 from core.hashing.checksums import EMPTY_SHA256
 from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
+from objects.authorization import check_standing
 from objects.metadata.found import Found, Question
 from s3.auth import signature_v2
-from s3.auth.judgement import Recheck, check_standing, judge, may_begin_again
+from s3.auth.judgement import Recheck, judge, may_begin_again
 from s3.request import hoisted
 from s3.request.target import Hosts
 from s3.wire import Call
-from tenants.principal import Caller
+from tenants.principal import Caller, is_access_key
 
 MAX_EXPIRES_S = 604_800
 # These commit nothing that could be decided once more.
@@ -92,14 +93,20 @@ class Gate:
         operation = call.operation
         call.signature = call.caller = call.payload_sha256 = None
         if operation.public:
-            # Browsers ask by themselves: unsigned, or by the URL that was presigned for a GET.
+            # A preflight needs no signature, and a POST form carries its own in the body.
             return
         try:
             claim, payload_hash = self._claim(call, repeated)
         except StoreError:
             metrics.auth_failure.add()
             raise
-        access_key = claim.access_key if claim is not None else None
+        access_key = None
+        if claim is not None:
+            access_key = claim.access_key
+            call.auth_type = (
+                "REST-HEADER" if "authorization" in call.headers else "REST-QUERY-STRING"
+            )
+            call.signature_version = "AWS" if type(claim) is sigv2.Claim else sigv4_claim.ALGORITHM
         version_id = call.query.get("versionId") if call.query else None
         malformed: InvalidArgument | None = None
         try:
@@ -283,7 +290,7 @@ class Gate:
 
     def _verify(self, call: Call, claim: Claim, payload_hash: str, caller: Caller | None) -> None:
         """The key exists and made this signature, and may still sign."""
-        if caller is None:
+        if caller is None or not is_access_key(caller.key_id):
             raise InvalidAccessKeyId(AWSAccessKeyId=claim.access_key)
         signature: Signature | sigv2.Claim
         if isinstance(claim, sigv2.Claim):

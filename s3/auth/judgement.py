@@ -1,31 +1,28 @@
 """What a caller may do to a bucket, and what follows when that has changed under a call.
 
 Here: the bucket's existence, its expected owner, the right to the operation, deciding once more.
-Not here: who signed (s3.auth.gate), policies (tenants.access), the check at commit (objects).
+Not here: who signed (s3.auth.gate), policies (objects.authorization), the check at commit
+(objects).
 """
 
 from __future__ import annotations
 
 from typing import Protocol
 
-from core import clock
+from buckets.values import BucketView
 from core.errors import (
     AccessDenied,
-    AccountProblem,
     InvalidAccessKeyId,
-    NoSuchBucket,
     SignatureDoesNotMatch,
     StoreError,
     UnknownOutcome,
 )
 from core.io.streams import SMALL, Whole
+from objects import authorization
 from objects.metadata.found import Found, Question
 from s3.wire import Call, Operation
-from tenants import access
-from tenants.principal import Caller
 
-# These act on a name that need not be anybody's bucket yet.
-_CREATES = frozenset({"CreateBucket"})
+_OF_INITIATOR = frozenset({"AbortMultipartUpload", "ListParts"})
 _OWNER = "x-amz-expected-bucket-owner"
 _DIGITS = 9  # more than a small body's length has
 
@@ -62,44 +59,40 @@ class Recheck:
                 raise InvalidAccessKeyId(AWSAccessKeyId=self._call.caller.key_id)
             if fresh.caller.secret != self._call.caller.secret:
                 raise SignatureDoesNotMatch(AWSAccessKeyId=self._call.caller.key_id)
-            check_standing(fresh.caller)
+            authorization.check_standing(fresh.caller)
         judge(self._operation, self._call, fresh)
 
 
 def judge(operation: Operation, call: Call, found: Found) -> None:
     """The bucket is there, belongs to whom the client expects, and the caller may do this to it."""
-    bucket = found.bucket
-    caller = found.caller if call.signature is not None else None
-    if call.bucket is None:
-        owner, resource = None, "*"
-    else:
-        resource = f"arn:aws:s3:::{call.bucket}"
-        if call.key is not None:
-            resource = f"{resource}/{call.key}"
-        if operation.name in _CREATES:
-            owner = None  # whose name it is, is for the handler to say
-        elif bucket is None:
-            raise NoSuchBucket(bucket_name=call.bucket)
-        else:
-            owner = bucket.tenant_id
-            expected = call.headers.get(_OWNER)
-            if expected is not None and expected != bucket.account_id:
-                raise AccessDenied()
-    if operation.action:
-        if not access.decide(caller, operation.action, owner, resource).allowed:
-            if bucket is not None and operation.name == "HeadBucket":
-                # SDKs discover a bucket's region with an anonymous HEAD.
-                raise AccessDenied(headers=(("x-amz-bucket-region", bucket.region),))
+    request = authorization.access_request(found, call, operation.action, call.key)
+    bucket = request.bucket
+    if bucket is not None:
+        if call.headers.get(_OWNER, bucket.account_id) != bucket.account_id:
             raise AccessDenied()
-    elif caller is None or (owner is not None and owner != caller.tenant_id):
-        raise AccessDenied()  # each key is judged by the handler; a stranger gets no further
+        if _is_left_to_handler(operation, call, found, bucket):
+            return
+    try:
+        authorization.enforce(found, request)
+    except AccessDenied as error:
+        if bucket is not None and operation.name == "HeadBucket":
+            # SDKs discover a bucket's region with an anonymous HEAD.
+            error.headers = (("x-amz-bucket-region", bucket.region),)
+        raise
 
 
-def check_standing(caller: Caller) -> None:
-    if caller.suspended:
-        raise AccountProblem()
-    if not caller.may_sign(clock.timestamp()):
-        raise InvalidAccessKeyId(AWSAccessKeyId=caller.key_id)
+def _is_left_to_handler(operation: Operation, call: Call, found: Found, bucket: BucketView) -> bool:
+    """Whether the decision depends on the body or on an upload, so that the handler makes it."""
+    caller, configuration = found.caller, bucket.configuration
+    if operation.name == "DeleteObjects":
+        is_shared = configuration.policy is not None or configuration.acl.grants_beyond()
+        return is_shared or (caller is not None and caller.tenant_id == bucket.tenant_id)
+    if operation.name == "PutObjectTagging":
+        policies = (configuration.policy, caller.policy if caller else None)
+        return any(policy is not None and policy.has_conditions for policy in policies)
+    if operation.name in _OF_INITIATOR:
+        return authorization.explain(found, call, "s3:PutObject", call.key).allowed
+    return False
 
 
 def may_begin_again(call: Call) -> bool:

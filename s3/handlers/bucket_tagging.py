@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
-from buckets import control
+from buckets.configuration.tags import BucketTags
+from buckets.values import BucketView
 from core.errors import NoSuchTagSet
+from objects.services import buckets as bucket_service
 from objects.store import Store
-from s3.handlers.controlling import change
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_of
 from s3.request.target import tag_keys
 from s3.shapes.tagging import (
-    few_enough,
     parse_bucket_tags,
     parse_tag_resource,
     tagging_result,
@@ -21,22 +20,15 @@ from s3.shapes.tagging import (
 )
 from s3.wire import Call, Reply, xml_reply
 
-KIND = "tagging"
 
-
-def _tags(kept: str | None) -> dict[str, str]:
-    tags: dict[str, str] = json.loads(kept) if kept else {}
-    return tags
-
-
-def kept(tags: Mapping[str, str]) -> str:
-    """The document that keeps these tags; equal sets give the same."""
-    return json.dumps(dict(sorted(tags.items())))
+def _tags(bucket: BucketView) -> dict[str, str]:
+    document = bucket.configuration.get(BucketTags)
+    return {} if document is None else document.tags
 
 
 async def get_bucket_tagging(call: Call, store: Store) -> Reply:
     """GET ?tagging."""
-    tags = _tags(bucket_of(call).documents.get(KIND))
+    tags = _tags(bucket_of(call))
     if not tags:
         raise NoSuchTagSet(bucket_name=call.bucket)
     return xml_reply(tagging_result(tags))
@@ -45,25 +37,25 @@ async def get_bucket_tagging(call: Call, store: Store) -> Reply:
 async def put_bucket_tagging(call: Call, store: Store) -> Reply:
     """PUT ?tagging: the whole set, in place of any before."""
     tags = parse_bucket_tags(await read_document(call))
-    await change(call, store, control.put_document, bucket_of(call).id, KIND, kept(tags))
+    await store.control(bucket_service.configure, call.found, BucketTags(tags))
     return Reply(204, body=None)
 
 
 async def delete_bucket_tagging(call: Call, store: Store) -> Reply:
     """DELETE ?tagging; there need not be any."""
-    await change(call, store, control.delete_document, bucket_of(call).id, KIND)
+    await store.control(bucket_service.unconfigure, call.found, BucketTags)
     return Reply(204, body=None)
 
 
 async def list_tags_for_resource(call: Call, store: Store) -> Reply:
     """GET by ARN; no tags are an empty list."""
-    return xml_reply(tags_for_resource_result(_tags(bucket_of(call).documents.get(KIND))))
+    return xml_reply(tags_for_resource_result(_tags(bucket_of(call))))
 
 
 async def tag_resource(call: Call, store: Store) -> Reply:
     """POST by ARN: these tags are added, or take the place of those with their keys."""
     added = parse_tag_resource(await read_document(call))
-    return await _changed(call, store, lambda tags: few_enough(tags | added))
+    return await _changed(call, store, lambda tags: tags | added)
 
 
 async def untag_resource(call: Call, store: Store) -> Reply:
@@ -77,12 +69,7 @@ async def untag_resource(call: Call, store: Store) -> Reply:
 async def _changed(
     call: Call, store: Store, change_tags: Callable[[dict[str, str]], dict[str, str]]
 ) -> Reply:
-    await change(
-        call,
-        store,
-        control.change_document,
-        bucket_of(call).id,
-        KIND,
-        lambda before: kept(change_tags(_tags(before))),
+    await store.control(
+        bucket_service.update, call.found, lambda bucket: BucketTags(change_tags(_tags(bucket)))
     )
     return Reply(204, body=None)

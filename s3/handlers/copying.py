@@ -20,11 +20,11 @@ from core.errors import (
 from core.hashing import checksums
 from core.names import check_key, is_bucket_name
 from core.ranges import ByteRange
+from objects import authorization
 from objects.ingest.draft import Draft
 from objects.metadata.found import Question
 from objects.services import copy
 from objects.store import Store
-from s3.auth.permission import ask_again, may_in, require_in, require_too
 from s3.handlers import drafts
 from s3.handlers.described import new_version_header
 from s3.handlers.parts import part_number
@@ -34,7 +34,6 @@ from s3.shapes.copying import copy_object_result, copy_part_result
 from s3.wire import Call, Header, Reply, xml_reply
 
 if TYPE_CHECKING:
-    from buckets.values import BucketView
     from objects.metadata.found import Found, VersionView
 
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
@@ -89,12 +88,15 @@ async def copy_object(call: Call, store: Store) -> Reply:
     source = parse_source(call.headers["x-amz-copy-source"])
     asked = _asked(call)
     found, version = await _look(call, store, source)
+    draft = await drafts.authorized(call, store, _draft(call, source, found, version, asked))
+    # The tags that the copy really gets need not be those of the x-amz-tagging header.
+    authorization.require(call.found, call, "s3:PutObject", call.key, tags=draft.tags)
     written = await copy.copy(
         store,
         found,
         call.found,
         key_of(call),
-        _draft(call, source, found, version, asked),
+        draft,
         checksum_algorithm=asked.algorithm,
     )
     stored = written.checksums
@@ -133,7 +135,7 @@ async def _look(call: Call, store: Store, source: Source) -> tuple[Found, Versio
     if any(name.startswith(_SOURCE_ENCRYPTION) for name in call.headers):
         raise InvalidRequest("The source object was stored without server-side encryption.")
     found = await store.look(
-        Question(call.caller.key_id, source.bucket, source.key, source.version_id, True)
+        Question(call.found.question.access_key, source.bucket, source.key, source.version_id, True)
     )
     bucket = found.bucket
     if bucket is None:
@@ -142,7 +144,7 @@ async def _look(call: Call, store: Store, source: Source) -> tuple[Found, Versio
     if expected is not None and expected != bucket.account_id:
         raise AccessDenied()
     action = "s3:GetObject" if source.version_id is None else "s3:GetObjectVersion"
-    _require_of(call, bucket, action, source.key)
+    authorization.require_of_source(call.found, found, call, action)
     version = found.version
     if version is None or version.is_marker:
         if version is not None and source.version_id is not None:
@@ -150,7 +152,7 @@ async def _look(call: Call, store: Store, source: Source) -> tuple[Found, Versio
                 "The source of a copy request may not specifically refer to a delete marker by"
                 " version id."
             )
-        if not may_in(call.caller, bucket, "s3:ListBucket", None):
+        if not authorization.may_learn_absence(found, call, source.key):
             raise AccessDenied()
         if source.version_id is not None:
             raise NoSuchVersion(key=source.key, version_id=source.version_id)
@@ -158,12 +160,6 @@ async def _look(call: Call, store: Store, source: Source) -> tuple[Found, Versio
     if not SOURCE_HEADERS.isdisjoint(call.headers.keys()):
         judge_source(call.headers, etag=version.etag, last_modified=version.last_modified)
     return found, version
-
-
-def _require_of(call: Call, bucket: BucketView, action: str, key: str) -> None:
-    """Refuse unless the caller may do this to the source, now and when the copy is committed."""
-    require_in(call.caller, bucket, action, key)
-    ask_again(call, lambda fresh: require_in(fresh.caller, bucket, action, key))
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -224,8 +220,7 @@ def _draft(call: Call, source: Source, found: Found, version: VersionView, asked
         return draft
     assert found.bucket is not None
     action = "s3:GetObjectTagging" if source.version_id is None else "s3:GetObjectVersionTagging"
-    _require_of(call, found.bucket, action, source.key)
-    require_too(call, "s3:PutObjectTagging")
+    authorization.require_of_source(call.found, found, call, action)
     return replace(draft, tags=dict(version.tags))
 
 

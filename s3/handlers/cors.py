@@ -1,19 +1,75 @@
-"""Preflight requests of browsers. No bucket has a CORS configuration, so none is ever allowed."""
+"""CORS: preflight requests, and the headers that other responses carry."""
 
-from core.errors import AccessForbidden, BadRequest
+import asyncio
+
+from buckets.configuration.cors import CorsConfiguration, CorsRule
+from core.errors import AccessForbidden, BadRequest, StoreError
+from objects.metadata.found import Found, Question
 from objects.store import Store
-from s3.wire import Call, Reply
+from s3.wire import Call, Header, Reply, header
+
+_METHOD = "access-control-request-method"
+_VARY = (b"vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
+_LOOKUP_TIMEOUT_S = 2.0
 
 
 async def preflight(call: Call, store: Store) -> Reply:
-    """OPTIONS: refuse it, saying first what is missing from the question itself."""
-    if not call.headers.get("origin"):
+    """OPTIONS: answer from the first rule that allows the origin, method and headers."""
+    origin, method = call.headers.get("origin"), call.headers.get(_METHOD)
+    if not origin:
         raise BadRequest("Insufficient information. Origin request header needed.")
-    asked = call.headers.get("access-control-request-method")
-    if not asked:
+    if not method:
         raise BadRequest("Invalid Access-Control-Request-Method: null")
-    raise AccessForbidden(
-        "CORSResponse: CORS is not enabled for this bucket.",
-        method=asked,
-        resource_type="BUCKET" if call.key is None else "OBJECT",
-    )
+    names = call.headers.get("access-control-request-headers", "").replace(",", " ").lower().split()
+    cors = await _configuration(call, store)
+    rule = cors.find(origin, method, names) if cors else None
+    if rule is None:
+        reason = (
+            "No CORS rule allows this request" if cors else "CORS is not enabled for this bucket"
+        )
+        raise AccessForbidden(
+            f"CORSResponse: {reason}.",
+            method=method,
+            resource_type="BUCKET" if call.key is None else "OBJECT",
+        )
+    headers = _headers_of(rule, origin)
+    if names:
+        headers.append(header(b"access-control-allow-headers", ", ".join(names)))
+    return Reply(200, headers)
+
+
+async def response_headers(call: Call, store: Store, status: int) -> list[Header]:
+    """What the response to a request with an `Origin` carries, also when it is an error."""
+    if call.method == "OPTIONS" or (status >= 500 and not hasattr(call, "found")):
+        return []
+    try:
+        async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
+            cors = await _configuration(call, store)
+    except (StoreError, TimeoutError):
+        return []  # only refused requests need a look-up, and their own error is the one to send
+    if cors is None:
+        return []
+    origin = call.headers["origin"]
+    rule = cors.find(origin, call.headers.get(_METHOD, call.method))
+    return [_VARY] if rule is None else _headers_of(rule, origin)
+
+
+async def _configuration(call: Call, store: Store) -> CorsConfiguration | None:
+    found: Found = getattr(call, "found", None) or await store.look(Question(bucket=call.bucket))
+    return None if found.bucket is None else found.bucket.configuration.get(CorsConfiguration)
+
+
+def _headers_of(rule: CorsRule, origin: str) -> list[Header]:
+    is_open = "*" in rule.allowed_origins
+    headers = [
+        header(b"access-control-allow-origin", "*" if is_open else origin),
+        header(b"access-control-allow-methods", ", ".join(rule.allowed_methods)),
+        _VARY,
+    ]
+    if not is_open:
+        headers.append((b"access-control-allow-credentials", b"true"))
+    if rule.expose_headers:
+        headers.append(header(b"access-control-expose-headers", ", ".join(rule.expose_headers)))
+    if rule.max_age_seconds is not None:
+        headers.append(header(b"access-control-max-age", str(rule.max_age_seconds)))
+    return headers

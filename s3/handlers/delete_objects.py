@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
-from core.errors import AccessDenied, NoSuchBucket, StoreError
+from core.errors import StoreError
 from core.names import check_key
+from objects import authorization
 from objects.ingest.draft import Conditions
-from objects.metadata.found import Found
 from objects.services import delete
 from objects.services.delete import Entry
 from objects.store import Store
-from s3.auth.permission import ask_again, may, require_in
 from s3.request.bodies import parsed, read_document
 from s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete
 from s3.wire import Call, Reply, xml_reply
@@ -26,7 +23,6 @@ async def delete_objects(call: Call, store: Store) -> Reply:
         for entry, refusal in zip(asked.entries, refusals, strict=True)
         if refusal is None
     ]
-    ask_again(call, lambda fresh: _still_allowed(fresh, allowed))
     outcomes = iter(await delete.delete_many(store, call.found, allowed))
     rows = [
         _row(entry, refusal or next(outcomes))
@@ -36,9 +32,9 @@ async def delete_objects(call: Call, store: Store) -> Reply:
 
 
 def _refusal(call: Call, entry: DeleteEntry) -> StoreError | None:
-    if not may(call, _action(entry), entry.key):
-        return AccessDenied()
     try:
+        overrides = {"s3:versionid": entry.version_id}
+        authorization.require(call.found, call, _action(entry), entry.key, overrides=overrides)
         check_key(entry.key)
     except StoreError as error:
         return error
@@ -47,13 +43,6 @@ def _refusal(call: Call, entry: DeleteEntry) -> StoreError | None:
 
 def _action(entry: DeleteEntry | Entry) -> str:
     return "s3:DeleteObjectVersion" if entry.version_id else "s3:DeleteObject"
-
-
-def _still_allowed(fresh: Found, entries: Iterable[Entry]) -> None:
-    if fresh.bucket is None:
-        raise NoSuchBucket()
-    for entry in entries:
-        require_in(fresh.caller, fresh.bucket, _action(entry), entry.key)
 
 
 def _entry(entry: DeleteEntry) -> Entry:

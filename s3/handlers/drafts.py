@@ -15,36 +15,21 @@ from datetime import datetime
 from core.errors import (
     InvalidArgument,
     InvalidRequest,
-    InvalidStorageClass,
-    MetadataTooLarge,
     OperationNotImplemented,
 )
+from objects import authorization
 from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft
-from s3.auth.ownership import check_acl
-from s3.auth.permission import require_too
+from objects.store import Store
+from objects.validation import check_metadata, check_storage_class, parse_tagging_header
+from s3.handlers.acl import acl_from_headers
 from s3.handlers.described import SYSTEM_HEADERS
 from s3.request.bodies import checksum_claim, content_md5
 from s3.request.conditions import parse_http_date
 from s3.request.paging import number
-from s3.request.subject import bucket_of
-from s3.shapes.acl import OBJECT_CANNED, checked_canned
-from s3.shapes.tagging import parse_tagging_header
+from s3.request.subject import key_of
 from s3.wire import Call
 
-MAX_METADATA_BYTES = 2048
 _MAX_SIZE = 2**63 - 1
-STORAGE_CLASSES = frozenset(
-    (
-        "STANDARD",
-        "REDUCED_REDUNDANCY",
-        "STANDARD_IA",
-        "ONEZONE_IA",
-        "INTELLIGENT_TIERING",
-        "GLACIER",
-        "GLACIER_IR",
-        "DEEP_ARCHIVE",
-    )
-)
 _META = "x-amz-meta-"
 # Clients send these with everything. They tell nothing of an object, and are most of what there is.
 _OF_ANY_REQUEST = frozenset(
@@ -73,20 +58,18 @@ def stored_headers(headers: Mapping[str, str]) -> tuple[dict[str, str], dict[str
     """Return the system headers and the user metadata a request wants kept."""
     system: dict[str, str] = {}
     metadata: dict[str, str] = {}
-    size = 0
     for name, value in headers.items():
         if name.startswith("x-amz-"):
             if name.startswith(_META):
                 metadata[name[11:]] = value
-                size += len(name) - 11 + len(value)
             elif name.startswith(_UNKEPT):
-                _refuse(name, headers)
+                _refuse(name)
             elif name in SYSTEM_HEADERS:
                 system[name] = value
         elif name in SYSTEM_HEADERS and value:
             system[name] = value
-    if size > MAX_METADATA_BYTES:
-        raise MetadataTooLarge(size=size, max_size_allowed=MAX_METADATA_BYTES)
+    if metadata:
+        check_metadata(metadata)
     if "content-encoding" in system:
         _unchunk(system)
     return system, metadata
@@ -96,22 +79,19 @@ def refuse_unkept(headers: Mapping[str, str]) -> None:
     """Refuse headers that ask for what this store does not do."""
     for name in headers:
         if name.startswith(_UNKEPT):
-            _refuse(name, headers)
+            _refuse(name)
 
 
 _UNKEPT = (
     "x-amz-server-side-encryption",
-    "x-amz-grant-",
     "x-amz-object-lock-",
     "x-amz-write-offset-bytes",
 )
 
 
-def _refuse(name: str, headers: Mapping[str, str]) -> None:
+def _refuse(name: str) -> None:
     if name.startswith("x-amz-object-lock-"):
         raise InvalidRequest("Bucket is missing Object Lock Configuration")
-    if name.startswith("x-amz-grant-") and "x-amz-acl" in headers:
-        raise InvalidRequest("Specifying both Canned ACLs and Header Grants is not allowed")
     raise OperationNotImplemented(header=name)
 
 
@@ -129,23 +109,15 @@ def _unchunk(system: dict[str, str]) -> None:
 
 def storage_class(headers: Mapping[str, str]) -> str:
     """Return the storage class a request asks for."""
-    name = headers.get("x-amz-storage-class")
-    if name is None:
-        return "STANDARD"
-    if name not in STORAGE_CLASSES:
-        raise InvalidStorageClass(storage_class_requested=name)
-    return name
+    return check_storage_class(headers.get("x-amz-storage-class", "STANDARD"))
 
 
-def canned_acl(call: Call) -> str | None:
-    """Return the canned ACL a request asks for an object."""
-    name = call.headers.get("x-amz-acl")
-    if name is None:
-        return None
-    check_acl(bucket_of(call), checked_canned(name, OBJECT_CANNED))
-    if name != "private":  # which it is anyway
-        require_too(call, "s3:PutObjectAcl")
-    return name
+async def authorized(call: Call, store: Store, draft: Draft) -> Draft:
+    """Add the ACL that the request asks for, and require the rights that the draft needs."""
+    if acl := await acl_from_headers(call, store):
+        draft.acl = acl.dumps()
+    authorization.require_for_draft(call.found, call, key_of(call), draft)
+    return draft
 
 
 def tags(call: Call) -> dict[str, str]:
@@ -153,7 +125,6 @@ def tags(call: Call) -> dict[str, str]:
     header = call.headers.get("x-amz-tagging")
     if header is None:
         return {}
-    require_too(call, "s3:PutObjectTagging")
     return parse_tagging_header(header)
 
 
@@ -193,7 +164,6 @@ def put_draft(call: Call) -> Draft:
         metadata=metadata,
         tags=tags(call),
         storage_class=storage_class(headers),
-        acl=canned_acl(call),
         content_md5=content_md5(headers),
         sha256=call.payload_sha256,
         checksum=checksum_claim(headers),
@@ -227,7 +197,6 @@ def bodiless(
         metadata=metadata,
         tags=tags,
         storage_class=storage_class(call.headers),
-        acl=canned_acl(call),
         content_md5=None,
         sha256=None,
         checksum=None,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from core.errors import AccessDenied, MethodNotAllowed, NoSuchKey, NoSuchVersion, StoreError
-from s3.auth.permission import may
+from objects import authorization
 from s3.request.conditions import told_date
 from s3.wire import Call
 
@@ -34,7 +34,7 @@ def _missing(call: Call, version: VersionView | None) -> StoreError:
                 ("Allow", "DELETE"),
             ),
         )
-    if not may(call, "s3:ListBucket"):
+    if not authorization.may_learn_absence(call.found, call, call.key):
         # Who may not list the bucket does not learn which keys are in it.
         return AccessDenied()
     if version is not None:

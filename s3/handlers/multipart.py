@@ -5,6 +5,7 @@ from __future__ import annotations
 from core.errors import InvalidArgument, InvalidRequest
 from core.hashing import checksums
 from core.names import is_hex
+from objects import authorization
 from objects.services import multipart, uploads
 from objects.services.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
@@ -28,7 +29,7 @@ async def create_multipart_upload(call: Call, store: Store) -> Reply:
         store,
         call.found,
         key_of(call),
-        drafts.upload_draft(call),
+        await drafts.authorized(call, store, drafts.upload_draft(call)),
         checksum_algorithm=algorithm,
         checksum_type=kind,
     )
@@ -112,6 +113,9 @@ def _location(call: Call) -> str:
 
 async def abort_multipart_upload(call: Call, store: Store) -> Reply:
     """DELETE ?uploadId: drop the upload and its parts."""
+    await authorization.require_on_upload(
+        store, call.found, call, call.operation.action, key_of(call), call.query["uploadId"]
+    )
     await multipart.abort(store, call.found, key_of(call), call.query["uploadId"])
     return Reply(204, body=None)
 

@@ -12,7 +12,8 @@ from s3.wire import Call, Header, Reply
 
 async def put_object(call: Call, store: Store) -> Reply:
     """PUT: keep the body as the latest version of the key."""
-    written = await write.put(store, call.found, key_of(call), call.body, drafts.put_draft(call))
+    draft = await drafts.authorized(call, store, drafts.put_draft(call))
+    written = await write.put(store, call.found, key_of(call), call.body, draft)
     headers: list[Header] = [(b"etag", f'"{written.etag}"'.encode())]
     if written.checksums:
         headers += checksum_echo(written.checksums)

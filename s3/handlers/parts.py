@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from objects import authorization
 from objects.services import multipart, uploads
 from objects.store import Store
 from s3.handlers import drafts
@@ -42,6 +43,9 @@ async def list_parts(call: Call, store: Store) -> Reply:
     asked = limit(query, "max-parts", default=MAX_PARTS)
     marker = limit(query, "part-number-marker", default=0)
     encode = Encoder(query.get("encoding-type"))
+    await authorization.require_on_upload(
+        store, call.found, call, call.operation.action, key_of(call), call.query["uploadId"]
+    )
     page = await uploads.list_parts(
         store,
         call.found,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from objects import authorization
 from objects.services import tagging
 from objects.store import Store
 from s3.handlers.described import version_header
@@ -23,6 +24,7 @@ async def get_object_tagging(call: Call, store: Store) -> Reply:
 async def put_object_tagging(call: Call, store: Store) -> Reply:
     """PUT ?tagging: the whole set, in place of any before."""
     tags = parse_object_tags(await read_document(call))
+    authorization.require(call.found, call, call.operation.action, call.key, tags=tags)
     version = existing(call)
     await tagging.put(store, call.found, key_of(call), tags)
     return Reply(200, version_header(bucket_of(call), version.wire_id))

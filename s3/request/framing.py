@@ -12,7 +12,6 @@ from pathlib import Path
 
 from core.config import Limits
 from core.errors import (
-    EntityTooLarge,
     InvalidRequest,
     MalformedTrailerError,
     MissingContentLength,
@@ -21,6 +20,7 @@ from core.errors import (
 from core.hashing import checksums
 from core.io.streams import EMPTY, Body
 from core.signing import sigv4
+from objects.validation import check_size
 from s3.request.body import (
     Hashed,
     Incoming,
@@ -72,7 +72,7 @@ class Framing:
         One that nobody reads must still be the one that was signed: see `unwanted`. As in S3,
         that does not apply to GET and HEAD.
         """
-        if call.method in ("GET", "HEAD"):
+        if call.method in ("GET", "HEAD") or kind == "form":
             return incoming or EMPTY
         mode = call.headers.get("x-amz-content-sha256", "")
         if mode in _STREAMING:
@@ -86,7 +86,7 @@ class Framing:
             if expected is not None:
                 check_payload(expected, checksums.EMPTY_SHA256)
             return EMPTY
-        self._check_size(incoming.length)
+        check_size(incoming.length, self._limits)
         if kind == "payload":
             if incoming.length is None:
                 declared = call.headers.get(_DECODED_LENGTH)
@@ -105,7 +105,7 @@ class Framing:
         is_signed, has_trailer = _STREAMING[mode]
         length = _decoded_length(call.headers.get(_DECODED_LENGTH))
         trailer = _announced(call.headers.get("x-amz-trailer"), has_trailer)
-        self._check_size(length)
+        check_size(length, self._limits)
         chain = None
         if is_signed:
             if call.signature is None:
@@ -114,11 +114,6 @@ class Framing:
         decoder = Decoder(length=length, chain=chain, has_trailer=has_trailer, announced=trailer)
         body = ChunkedBody(incoming or EMPTY, decoder, length=length, is_signed=is_signed)
         return await gathered(body)
-
-    def _check_size(self, length: int | None) -> None:
-        limit = self._limits.put_bytes
-        if length is not None and length > limit:
-            raise EntityTooLarge(proposed_size=length, max_size_allowed=limit)
 
 
 def _size(declared: str) -> int:

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
+from buckets.configuration.access import OWNERSHIPS
 from core.errors import (
     IllegalVersioningConfigurationException,
-    InvalidArgument,
     MalformedXML,
     OperationNotImplemented,
 )
@@ -107,17 +107,6 @@ def parse_versioning(body: bytes) -> str:
     return status
 
 
-ENFORCED = "BucketOwnerEnforced"
-_OWNERSHIPS = frozenset((ENFORCED, "BucketOwnerPreferred", "ObjectWriter"))
-
-
-def checked_ownership(name: str) -> str:
-    """Return `name` if it is one of the three ways objects can be owned."""
-    if name not in _OWNERSHIPS:
-        raise InvalidArgument(argument_name="x-amz-object-ownership", argument_value=name)
-    return name
-
-
 def ownership_result(name: str) -> bytes:
     """Print OwnershipControls."""
     return xml.document("OwnershipControls", f"<Rule>{element('ObjectOwnership', name)}</Rule>")
@@ -131,6 +120,6 @@ def parse_ownership(body: bytes) -> str:
     if rule is None:
         raise MalformedXML("<OwnershipControls> needs a <Rule> element.")
     name = rule.required("ObjectOwnership")
-    if name not in _OWNERSHIPS:
-        raise MalformedXML(f"<ObjectOwnership> must be one of {', '.join(sorted(_OWNERSHIPS))}.")
+    if name not in OWNERSHIPS:
+        raise MalformedXML(f"<ObjectOwnership> must be one of {', '.join(sorted(OWNERSHIPS))}.")
     return name

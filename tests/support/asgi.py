@@ -19,7 +19,8 @@ from s3.gateway import Gateway
 from s3.matching import match
 from s3.wire import Call, Operation, Reply
 from s3.worker.access_log import AccessLog
-from tenants.access import ALLOW_ALL, compile_policy
+from tenants.access import ALLOW_ALL
+from tenants.policy.parser import compile_policy
 from tenants.principal import Caller
 
 ENDPOINT = "http://127.0.0.1:9000"

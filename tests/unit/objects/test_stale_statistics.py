@@ -92,7 +92,7 @@ STATEMENTS = {
     "find by id": find("find_any", ONE),
     "find null": find("find_any", NULL),
     "find_rest": ("SELECT * FROM find_rest(%s)", ONE),
-    "caller": (identities._CALLER, "KEY1"),
+    "caller": (identities.CALLER, "KEY1"),
     "bucket": (identities._BUCKET, "bucket1"),
     "decision": ("SELECT decision_holds(%s)", Jsonb({"bucket": str(ONE), "key": "KEY1"})),
     "anonymous": ("SELECT decision_holds(%s)", Jsonb({"bucket": str(ONE), "bucket_revision": 0})),

@@ -10,9 +10,9 @@ from core.errors import (
     MetadataTooLarge,
     OperationNotImplemented,
 )
+from objects.validation import parse_tagging_header
 from s3.handlers import drafts
 from s3.request.bodies import checksum_claim, content_md5
-from s3.shapes.tagging import parse_tagging_header
 
 
 def test_only_what_describes_the_object_is_kept() -> None:
@@ -67,18 +67,12 @@ def test_two_kibibytes_of_metadata_are_the_most() -> None:
     [
         "x-amz-server-side-encryption",
         "x-amz-server-side-encryption-customer-key",
-        "x-amz-grant-full-control",
         "x-amz-write-offset-bytes",
     ],
 )
 def test_what_is_not_done_is_refused(name: str) -> None:
     with pytest.raises(OperationNotImplemented):
         drafts.stored_headers({name: "x"})
-
-
-def test_a_list_and_grants_together_are_refused() -> None:
-    with pytest.raises(InvalidRequest):
-        drafts.stored_headers({"x-amz-acl": "private", "x-amz-grant-read": "id=a"})
 
 
 def test_an_unknown_class_is_refused() -> None:

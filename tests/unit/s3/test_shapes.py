@@ -158,16 +158,6 @@ def test_a_part_number_has_bounds(number: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "name",
-    sorted(
-        set(acl.BUCKET_CANNED) - {"aws-exec-read", "bucket-owner-read", "bucket-owner-full-control"}
-    ),
-)
-def test_a_canned_list_is_recognised_in_its_document(name: str) -> None:
-    assert acl.parse_acl(acl.acl_result(OWNER, name), OWNER) == name
-
-
-@pytest.mark.parametrize(
     "body",
     [
         b"",
@@ -178,7 +168,7 @@ def test_a_canned_list_is_recognised_in_its_document(name: str) -> None:
 )
 def test_a_list_that_cannot_be_read_is_refused(body: bytes) -> None:
     with pytest.raises(MalformedACLError):
-        acl.parse_acl(body, OWNER)
+        acl.parse_acl(body)
 
 
 @pytest.mark.parametrize(

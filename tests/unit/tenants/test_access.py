@@ -12,7 +12,8 @@ from core.clock import now
 from core.errors import MalformedPolicyDocument
 from core.names import new_id
 from tenants import access
-from tenants.access import compile_policy, decide, grant
+from tenants.access import grant
+from tenants.policy.parser import compile_policy
 from tenants.principal import Caller
 
 TENANT, OTHER = new_id(), new_id()
@@ -205,31 +206,6 @@ def test_words_of_allow(words: list[str], action: str, allowed: bool):
 def test_unknown_words_are_refused(words: list[str]):
     with pytest.raises(MalformedPolicyDocument):
         grant(words)
-
-
-def test_root_may_do_everything_with_its_own_buckets():
-    assert decide(caller(), "s3:DeleteBucket", TENANT, OBJECT).allowed
-
-
-def test_nobody_reaches_another_tenants_bucket():
-    assert decide(caller(), "s3:GetObject", OTHER, OBJECT) == access.OTHER_TENANT
-    assert decide(caller(grant(["admin"])), "s3:GetObject", OTHER, OBJECT) == access.OTHER_TENANT
-
-
-def test_the_unsigned_are_refused():
-    assert decide(None, "s3:GetObject", TENANT, OBJECT) == access.ANONYMOUS
-
-
-@pytest.mark.parametrize("fields", [{"suspended": True}, {"enabled": False}])
-def test_the_suspended_are_refused_root_or_not(fields: dict[str, Any]):
-    assert decide(caller(**fields), "s3:GetObject", TENANT, OBJECT) == access.SUSPENDED
-
-
-def test_a_user_may_do_what_its_policy_says():
-    reader = caller(grant(["read"]))
-
-    assert decide(reader, "s3:GetObject", TENANT, OBJECT).allowed
-    assert not decide(reader, "s3:PutObject", TENANT, OBJECT).allowed
 
 
 def test_an_expired_key_may_not_sign():

@@ -1,0 +1,83 @@
+"""All documents of one bucket, and the rules that hold between them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cached_property
+from typing import TypeVar, cast
+
+from buckets.configuration.access import (
+    ENFORCED,
+    OBJECT_WRITER,
+    BucketPolicy,
+    OwnershipControls,
+    PublicAccessBlock,
+)
+from buckets.configuration.acl import PRIVATE, Acl
+from buckets.configuration.document import Document
+from core.errors import (
+    AccessControlListNotSupported,
+    AccessDenied,
+    InvalidBucketAclWithObjectOwnership,
+)
+from tenants.policy.statements import Policy
+
+D = TypeVar("D", bound=Document)
+
+
+class BucketConfiguration:
+    """One revision of a bucket's documents, each parsed on first use."""
+
+    def __init__(
+        self, bucket: str, owner: str, stored: Mapping[str, str], legacy_acls: bool = False
+    ) -> None:
+        self._bucket = bucket
+        self._owner = owner
+        self._stored = stored
+        self._parsed: dict[str, Document] = {}
+        if legacy_acls and PublicAccessBlock.KIND not in stored:
+            self._parsed[PublicAccessBlock.KIND] = PublicAccessBlock(ignore_public_acls=True)
+
+    def get(self, kind: type[D]) -> D | None:
+        if kind.KIND not in self._parsed and kind.KIND in self._stored:
+            self._parsed[kind.KIND] = kind.loads(self._stored[kind.KIND], self._bucket)
+        return cast("D | None", self._parsed.get(kind.KIND))
+
+    @cached_property
+    def policy(self) -> Policy | None:
+        document = self.get(BucketPolicy)
+        return None if document is None else document.compiled
+
+    @cached_property
+    def acl(self) -> Acl:
+        return self.get(Acl) or PRIVATE
+
+    @cached_property
+    def ownership(self) -> str:
+        controls = self.get(OwnershipControls)
+        return OBJECT_WRITER if controls is None else controls.ownership
+
+    @cached_property
+    def public_access(self) -> PublicAccessBlock:
+        return self.get(PublicAccessBlock) or PublicAccessBlock()
+
+    @property
+    def is_public(self) -> bool:
+        """Whether the policy or the bucket's ACL lets strangers in. Objects have their own ACLs."""
+        block = self.public_access
+        if self.policy is not None and self.policy.is_public and not block.restrict_public_buckets:
+            return True
+        return self.acl.is_public and not block.ignore_public_acls
+
+    def check(self, document: Document) -> None:
+        """Refuse a new document, or an object's ACL, that conflicts with the present ones."""
+        if isinstance(document, Acl):
+            if self.ownership == ENFORCED and document.canned != "bucket-owner-full-control":
+                raise AccessControlListNotSupported(bucket_name=self._bucket)
+            if document.is_public and self.public_access.block_public_acls:
+                raise AccessDenied("Public ACLs are blocked by the bucket's BlockPublicAcls.")
+        elif isinstance(document, BucketPolicy):
+            if document.compiled.is_public and self.public_access.block_public_policy:
+                raise AccessDenied("Public policies are blocked by the bucket's BlockPublicPolicy.")
+        elif document == OwnershipControls(ENFORCED) and self.acl.grants_beyond(self._owner):
+            raise InvalidBucketAclWithObjectOwnership(bucket_name=self._bucket)

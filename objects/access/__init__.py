@@ -1,0 +1,1 @@
+"""The access evaluator. APIs use it through `objects.authorization`."""

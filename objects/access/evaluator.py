@@ -1,0 +1,141 @@
+"""Decides one access request from user policy, token scope, bucket policy and ACLs. Pure.
+
+An explicit Deny always wins. Within the tenant that owns the resource, one Allow is enough. A user
+of another tenant needs an Allow from both tenants.
+"""
+
+from __future__ import annotations
+
+from buckets.configuration.access import ENFORCED
+from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, BUCKET_OWNER, Acl
+from buckets.values import BucketView
+from objects.access.ownership import foreign_owner
+from objects.access.request import AccessRequest
+from tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
+from tenants.principal import SYSTEM
+
+ROOT = Decision(True, "The caller is the root user of the owning tenant.", "owner")
+BY_SYSTEM = Decision(True, "The system is not restricted.", "owner")
+SUSPENDED = Decision(False, "The credential, its user or its tenant is disabled.", "credential")
+OUT_OF_SCOPE = Decision(False, "The token's scope does not include it.", "token_scope")
+NOT_DELEGATED = Decision(False, "The user's own policy must allow access to another tenant.")
+OWNER_ONLY = Decision(False, "Only the bucket's tenant can read or change its policy.")
+RESTRICTED = Decision(False, "RestrictPublicBuckets limits a public policy to the bucket's tenant.")
+
+# A tenant's root keeps these whatever the policy says, so that it can repair a lock-out.
+_POLICY_ACTIONS = {"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"}
+_BUCKET_PERMISSIONS = {
+    "s3:ListBucket": "READ",
+    "s3:ListBucketVersions": "READ",
+    "s3:ListBucketMultipartUploads": "READ",
+    "s3:PutObject": "WRITE",
+    "s3:DeleteObject": "WRITE",
+    "s3:GetBucketAcl": "READ_ACP",
+    "s3:PutBucketAcl": "WRITE_ACP",
+}
+_OBJECT_PERMISSIONS = {
+    "s3:GetObject": "READ",
+    "s3:GetObjectVersion": "READ",
+    "s3:GetObjectAttributes": "READ",
+    "s3:GetObjectVersionAttributes": "READ",
+    "s3:GetObjectAcl": "READ_ACP",
+    "s3:GetObjectVersionAcl": "READ_ACP",
+    "s3:PutObjectAcl": "WRITE_ACP",
+    "s3:PutObjectVersionAcl": "WRITE_ACP",
+}
+
+
+def evaluate(request: AccessRequest) -> Decision:
+    """The decision, with the statement or grant that made it."""
+    caller, bucket = request.caller, request.bucket
+    if caller is SYSTEM:
+        return BY_SYSTEM
+    identity = _by_identity(request)
+    if bucket is None or identity.is_explicit_deny:
+        return identity
+    is_member = caller is not None and caller.tenant_id == bucket.tenant_id
+    if request.action in _POLICY_ACTIONS and (identity is ROOT or not is_member):
+        return identity if is_member else OWNER_ONLY
+    policy = _by_bucket_policy(request, bucket, is_member, identity)
+    if policy.is_explicit_deny:
+        return policy
+    is_owner = is_member
+    version = request.version if request.action in _OBJECT_PERMISSIONS else None
+    if version is not None and (owner := foreign_owner(bucket, version)):
+        is_owner = caller is not None and caller.tenant_id == owner
+        policy = NOT_ALLOWED  # a bucket's tenant cannot share what it does not own
+    if is_owner and identity.allowed:
+        return identity
+    granted = policy if policy.allowed else _by_acl(request, bucket, is_owner) or policy
+    if granted.allowed and caller is not None and not is_owner and not identity.allowed:
+        return NOT_DELEGATED
+    return granted
+
+
+def _by_identity(request: AccessRequest) -> Decision:
+    caller = request.caller
+    if caller is None:
+        return NOT_ALLOWED
+    if caller.suspended or not caller.enabled:
+        return SUSPENDED
+    if caller.scope and not caller.scope.decide(request.action, request.resource).allowed:
+        return OUT_OF_SCOPE
+    if caller.is_root:
+        return ROOT
+    decision = caller.policy.decide(request.action, request.resource, request.values)
+    if decision is NOT_ALLOWED and request.bucket_name is None:
+        # Policies written for S3 name all buckets either way.
+        return caller.policy.decide(request.action, "arn:aws:s3:::*", request.values)
+    return decision
+
+
+def _by_bucket_policy(
+    request: AccessRequest, bucket: BucketView, is_member: bool, identity: Decision
+) -> Decision:
+    policy, caller = bucket.configuration.policy, request.caller
+    if policy is None:
+        return NOT_ALLOWED
+    resource, context = request.resource, request.values
+    for statement in policy.statements_for(request.action):
+        allows = statement.decision.allowed
+        if allows and is_member and identity.allowed:
+            break
+        if allows and not is_member and _is_restricted(bucket, policy):
+            return RESTRICTED
+        names: tuple[str, ...] = (EVERYONE,)
+        if caller is not None:
+            # Naming a whole tenant neither grants to its own users nor exempts them from a Deny.
+            is_personal = (allows and is_member) or statement.not_principal
+            names = caller.own_names if is_personal and not caller.is_root else caller.names
+        if statement.applies(resource, context, names):
+            return statement.decision
+    return NOT_ALLOWED
+
+
+def _is_restricted(bucket: BucketView, policy: Policy) -> bool:
+    return policy.is_public and bucket.configuration.public_access.restrict_public_buckets
+
+
+def _by_acl(request: AccessRequest, bucket: BucketView, is_owner: bool) -> Decision | None:
+    configuration, caller, version = bucket.configuration, request.caller, request.version
+    action = "s3:PutObject" if request.is_creating else request.action
+    if configuration.ownership == ENFORCED:
+        return None
+    if action in _BUCKET_PERMISSIONS:
+        kind, acl, permission = "bucket", configuration.acl, _BUCKET_PERMISSIONS[action]
+    elif action in _OBJECT_PERMISSIONS and version is not None:
+        kind, acl, permission = "object", Acl.loads(version.acl), _OBJECT_PERMISSIONS[action]
+    else:
+        return None
+    grantees: list[str] = []
+    if not configuration.public_access.ignore_public_acls:
+        grantees += [ALL_USERS, AUTHENTICATED_USERS] if caller else [ALL_USERS]
+    if caller is not None and not is_owner:
+        grantees.append(caller.canonical_id)
+        if caller.tenant_id == bucket.tenant_id:
+            grantees.append(BUCKET_OWNER)
+    grant = acl.find(grantees, permission)
+    if grant is None:
+        return None
+    reason = f"The {kind} ACL grants {grant.permission} to {grant.grantee}."
+    return Decision(True, reason, f"{kind}_acl", grant._asdict())

@@ -1,0 +1,140 @@
+"""What the evaluator is asked, and the condition keys that follow from it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+from urllib.parse import unquote_plus
+
+from buckets.configuration.tags import BucketTags
+from buckets.values import BucketView
+from core import clock
+from core.config import config
+from objects.metadata.found import VersionView
+from objects.validation import parse_tagging_header
+from tenants.policy.parser import ARN_PREFIX
+from tenants.principal import Caller
+
+# Condition keys, in normalized spelling, that replace what the request says. None: absent.
+Overrides = Mapping[str, str | None]
+
+
+class Client(Protocol):
+    """An HTTP request, with S3's names for its lower-case headers and its query parameters."""
+
+    peer: str
+    secure: bool
+    headers: dict[str, str]
+    query: dict[str, str]
+    auth_type: str | None
+    signature_version: str | None
+
+
+@dataclass(kw_only=True, slots=True)
+class ClientInfo:
+    """A `Client` for APIs other than S3."""
+
+    peer: str = ""
+    secure: bool = False
+    auth_type: str | None = None
+    signature_version: str | None = None
+    headers: dict[str, str] = field(default_factory=dict)
+    query: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class AccessRequest:
+    """May `caller` do `action`? `bucket` is None for CreateBucket and ListAllMyBuckets."""
+
+    caller: Caller | None
+    action: str
+    client: Client
+    bucket_name: str | None
+    bucket: BucketView | None
+    key: str | None = None
+    version: VersionView | None = None
+    # The tags to be set; None: those of the x-amz-tagging header.
+    tags: Mapping[str, str] | None = None
+    overrides: Overrides | None = None
+    # The action is part of creating the object, such as setting its first ACL.
+    is_creating: bool = False
+
+    @property
+    def resource(self) -> str:
+        if self.bucket_name is None:
+            return "*"
+        return ARN_PREFIX + self.bucket_name + ("" if self.key is None else f"/{self.key}")
+
+    def values(self, key: str) -> Sequence[str]:
+        """The values of a condition key; empty if it is absent."""
+        if self.overrides and key in self.overrides:
+            value = self.overrides[key]
+        elif key in _KEYS:
+            value = _KEYS[key](self)
+        elif key in ("s3:requestobjecttagkeys", "aws:tagkeys"):
+            return list(self._new_tags())
+        else:
+            value = self._patterned(key)
+        return () if value is None else (value,)
+
+    def _patterned(self, key: str) -> str | None:
+        name, _, tag = key.partition(":")[2].partition("/")
+        if name == "existingobjecttag":
+            return self.version.tags.get(tag) if self.version else None
+        if name in ("requestobjecttag", "requesttag"):
+            return self._new_tags().get(tag)
+        if name in ("buckettag", "resourcetag") and self.bucket is not None:
+            tags = self.bucket.configuration.get(BucketTags)
+            return tags.tags.get(tag) if tags else None
+        if name in ("prefix", "delimiter", "max-keys") and self.key is None:
+            return self.client.query.get(name) if self.action.startswith("s3:ListBucket") else None
+        if name.startswith(("x-amz-", "if-")):
+            return self.client.headers.get(name)
+        return None
+
+    def _new_tags(self) -> Mapping[str, str]:
+        if self.tags is None:
+            self.tags = parse_tagging_header(self.client.headers.get("x-amz-tagging", ""))
+        return self.tags
+
+
+def _copy_source(request: AccessRequest) -> str | None:
+    source = request.client.headers.get("x-amz-copy-source")
+    return None if source is None else unquote_plus(source).removeprefix("/")
+
+
+def _principal_type(request: AccessRequest) -> str:
+    if request.caller is None:
+        return "Anonymous"
+    return "Account" if request.caller.is_root else "User"
+
+
+def _user_id(request: AccessRequest) -> str:
+    if request.caller is None:
+        return "anonymous"
+    return request.caller.account_id if request.caller.is_root else str(request.caller.user_id)
+
+
+_KEYS: dict[str, Callable[[AccessRequest], str | None]] = {
+    "aws:currenttime": lambda r: clock.now().strftime("%Y-%m-%dT%H:%M:%SZ"),
+    "aws:epochtime": lambda r: str(int(clock.timestamp())),
+    "aws:principalaccount": lambda r: r.caller.account_id if r.caller else "anonymous",
+    "aws:principalarn": lambda r: r.caller.arn if r.caller else None,
+    "aws:principalisawsservice": lambda r: "false" if r.caller else None,
+    "aws:principaltype": _principal_type,
+    "aws:referer": lambda r: r.client.headers.get("referer"),
+    "aws:requestedregion": lambda r: r.bucket.region if r.bucket else config().s3.region,
+    "aws:resourceaccount": lambda r: r.bucket.account_id if r.bucket else None,
+    "aws:securetransport": lambda r: "true" if r.client.secure else "false",
+    "aws:sourceip": lambda r: r.client.peer or None,
+    "aws:useragent": lambda r: r.client.headers.get("user-agent"),
+    "aws:userid": _user_id,
+    "aws:username": lambda r: r.caller.user_name if r.caller and not r.caller.is_root else None,
+    "aws:viaawsservice": lambda r: "false",
+    "s3:authtype": lambda r: r.client.auth_type,
+    "s3:resourceaccount": lambda r: r.bucket.account_id if r.bucket else None,
+    "s3:signatureversion": lambda r: r.client.signature_version,
+    "s3:versionid": lambda r: r.client.query.get("versionId"),
+    "s3:x-amz-copy-source": _copy_source,
+}

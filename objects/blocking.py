@@ -1,0 +1,51 @@
+"""The object `Store` for blocking code: jobs, commands and Django views.
+
+found = blocking.call(authorize, SYSTEM.key_id, "s3:DeleteObject", "photos", "old.jpg")
+blocking.call(delete.delete, found, "old.jpg", None, UNCONDITIONAL)
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable, Coroutine
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from core.config import config
+from core.io import bridge
+from objects.store import Store
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_lock = threading.Lock()
+# By process id: a forked child must not use its parent's connections.
+_stores: dict[int, Store] = {}
+
+
+def store() -> Store:
+    """This process's store, opened on first use. It lives on the loop of `core.io.bridge`."""
+    with _lock:
+        if os.getpid() not in _stores:
+            _stores[os.getpid()] = bridge.run(Store.open(config()))
+        return _stores[os.getpid()]
+
+
+def call(
+    service: Callable[Concatenate[Store, P], Coroutine[Any, Any, T]],
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """Run a service and wait for its result. It does not join the caller's transaction."""
+    return bridge.run(service(store(), *args, **kwargs))
+
+
+def install(opened: Store) -> None:
+    """Use a store that is already open on the bridge's loop."""
+    _stores[os.getpid()] = opened
+
+
+def close() -> None:
+    """Seal this process's open segments. Otherwise a job seals them when their leases end."""
+    if (opened := _stores.pop(os.getpid(), None)) is not None:
+        bridge.run(opened.close())

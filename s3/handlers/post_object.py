@@ -1,0 +1,130 @@
+"""PostObject: an upload from an HTML form, which carries its own signature."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from urllib.parse import quote, urlencode, urlsplit
+
+from core import request_context
+from core.errors import EntityTooSmall, InvalidArgument, RequestHeaderSectionTooLarge, StoreError
+from core.names import check_key
+from core.observability import metrics
+from core.signing.sigv4_claim import ALGORITHM
+from objects.authorization import check_standing
+from objects.metadata.found import Question
+from objects.store import Store
+from s3.auth.judgement import Recheck, judge
+from s3.auth.post_policy import FormSignature, PostPolicy
+from s3.handlers.described import SYSTEM_HEADERS
+from s3.handlers.object_write import put_object
+from s3.request.form import Form
+from s3.request.subject import key_of
+from s3.request.unannounced import announced
+from s3.shapes import xml
+from s3.shapes.tagging import parse_object_tags
+from s3.wire import Call, Reply, header, xml_reply
+
+# The other request headers must not act on the object: the form's policy does not cover them.
+_KEPT_HEADERS = (
+    "expect",
+    "origin",
+    "referer",
+    "user-agent",
+    "content-length",
+    "transfer-encoding",
+    "x-amz-expected-bucket-owner",
+)
+
+
+async def post_object(call: Call, store: Store) -> Reply:
+    """POST bucket: authenticate the form, then store its file as a PUT of its fields would."""
+    form = Form(call.body, call.headers.get("content-type", ""))
+    fields = await form.read_fields()
+    if not fields.get("key"):
+        raise InvalidArgument("The form needs a key field before its file.", argument_name="key")
+    call.key = check_key(fields["key"])
+    min_bytes, max_bytes = 0, store.config.limits.put_bytes
+    if signature := await _authenticate(call, store, fields):
+        policy = PostPolicy.parse(signature.policy, max_bytes)
+        policy.check({**fields, "bucket": str(call.bucket)})
+        min_bytes, max_bytes = policy.min_bytes, policy.max_bytes
+    kept = {name: call.headers[name] for name in _KEPT_HEADERS if name in call.headers}
+    call.headers = _as_headers(fields) | kept
+    if sum(map(len, call.headers.values())) > store.config.limits.header_bytes:
+        raise RequestHeaderSectionTooLarge(max_header_size_allowed=store.config.limits.header_bytes)
+    judge(call.operation, call, call.found)
+    call.found.check = Recheck(call.operation, call)
+    call.body = await announced(
+        form, expected=None, limit=max_bytes, directory=store.config.home / "tmp"
+    )
+    if (call.body.length or 0) < min_bytes:
+        raise EntityTooSmall(proposed_size=call.body.length, min_size_allowed=min_bytes)
+    return _success(call, fields, await put_object(call, store))
+
+
+async def _authenticate(
+    call: Call, store: Store, fields: Mapping[str, str]
+) -> FormSignature | None:
+    signature = FormSignature.parse(fields, store.config.s3)
+    call.found = await store.look(
+        Question(signature.access_key if signature else None, call.bucket)
+    )
+    if signature is None:
+        return None
+    try:
+        signature.verify(call.found.caller)
+        call.caller = call.found.caller
+        assert call.caller is not None
+        check_standing(call.caller)
+    except StoreError:
+        metrics.auth_failure.add()
+        raise
+    metrics.auth_success.add()
+    call.auth_type, call.signature_version = "POST", ALGORITHM if signature.scope else "AWS"
+    if context := request_context.current.get():
+        context.principal = signature.access_key
+    return signature
+
+
+def _as_headers(fields: Mapping[str, str]) -> dict[str, str]:
+    headers = {
+        "x-amz-acl" if name == "acl" else name: value.strip().encode().decode("latin-1")
+        for name, value in fields.items()
+        if value and (name.startswith("x-amz-") or name in ("acl", "content-md5", *SYSTEM_HEADERS))
+    }
+    if fields.get("tagging"):
+        headers["x-amz-tagging"] = urlencode(parse_object_tags(fields["tagging"].encode()))
+    return headers
+
+
+def _success(call: Call, fields: Mapping[str, str], stored: Reply) -> Reply:
+    etag = dict(stored.headers)[b"etag"].decode()
+    query = urlencode({"bucket": call.bucket, "key": call.key, "etag": etag}, quote_via=quote)
+    if target := _redirect(
+        fields.get("success_action_redirect") or fields.get("redirect", ""), query
+    ):
+        return Reply(303, [*stored.headers, header(b"location", target)])
+    path = call.raw_path.decode("latin-1").rstrip("/")
+    location = f"{'https' if call.secure else 'http'}://{call.host}{path}/{quote(key_of(call))}"
+    headers = [*stored.headers, header(b"location", location)]
+    match fields.get("success_action_status"):
+        case "200":
+            return Reply(200, headers)
+        case "201":
+            values = {"Location": location, "Bucket": call.bucket, "Key": call.key, "ETag": etag}
+            inside = "".join(xml.element(name, value) for name, value in values.items())
+            # S3 sends this one document without a namespace.
+            body = f'<?xml version="1.0" encoding="UTF-8"?>\n<PostResponse>{inside}</PostResponse>'
+            return xml_reply(body.encode(), 201, headers)
+    return Reply(204, headers, None)
+
+
+def _redirect(url: str, query: str) -> str | None:
+    """The URL with the query appended; None if it is no web address."""
+    try:
+        parts = urlsplit(quote(url, safe="%/:=&?~#+!$,;'@()*[]"))
+    except ValueError:
+        return None
+    if parts.scheme not in ("http", "https") or not parts.netloc:
+        return None
+    return parts._replace(query=f"{parts.query}&{query}" if parts.query else query).geturl()

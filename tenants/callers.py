@@ -1,0 +1,68 @@
+"""Loading a `Caller` from the database by its credential id."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any
+
+from django.db import connection
+
+from tenants.access import grant
+from tenants.keyring import Keyring, keyring
+from tenants.policy.parser import ARN_PREFIX, compile_policy
+from tenants.policy.statements import Policy
+from tenants.principal import Caller
+
+# Starts with the revisions of the credential, its user and its tenant.
+CALLER = """
+SELECT k.revision, u.revision, t.revision, c.id, k.secret, k.enabled, k.expires_at, k.scope,
+       u.id, u.name, u.is_root, u.policy::text, t.id, t.account_id, t.canonical_id,
+       t.display_name, u.suspended OR t.suspended
+FROM (SELECT %s::text AS id) c,
+     LATERAL (SELECT revision, user_id, enabled, expires_at, NULL AS scope, secret
+                FROM access_key WHERE id = c.id
+              UNION ALL SELECT *, NULL FROM delegated_credential(c.id)) k,
+     LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u,
+     LATERAL (SELECT * FROM tenant WHERE id = u.tenant_id OFFSET 0) t
+"""
+
+
+def load_caller(credential: str) -> Caller | None:
+    """The caller as Django's connection sees it now."""
+    with connection.cursor() as cursor:
+        cursor.execute(CALLER, [credential])
+        row = cursor.fetchone()
+    return None if row is None else caller_from_row(row, keyring())
+
+
+def caller_from_row(row: Sequence[Any], keys: Keyring) -> Caller:
+    (
+        key_id, sealed, enabled, expires_at, scope, user_id, user_name, is_root, policy,
+        tenant_id, account_id, canonical_id, display_name, suspended,
+    ) = row[3:]  # fmt: skip
+    return Caller(
+        key_id=key_id,
+        secret="" if sealed is None else keys.open(sealed, key_id),
+        enabled=enabled,
+        expires_at=expires_at,
+        user_id=user_id,
+        user_name=user_name,
+        is_root=is_root,
+        policy=compile_policy(json.loads(policy)),
+        tenant_id=tenant_id,
+        account_id=account_id,
+        canonical_id=canonical_id,
+        display_name=display_name,
+        suspended=suspended,
+        scope=None if scope is None else scope_policy(*json.loads(scope)),
+    )
+
+
+def scope_policy(scopes: Sequence[str], buckets: Sequence[str]) -> Policy:
+    """What a token's scopes allow, on the given buckets or on all."""
+    document = grant(scopes)
+    if buckets:
+        resources = [f"{ARN_PREFIX}{name}{keys}" for name in buckets for keys in ("", "/*")]
+        document["Statement"][0]["Resource"] = resources
+    return compile_policy(document, "token_scope")

@@ -1,0 +1,1 @@
+"""The IAM policy language, for user policies and bucket policies alike."""

@@ -1,0 +1,85 @@
+"""Strings of a policy, with wildcards and `${variables}`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+
+from tenants.policy.vocabulary import normalize_key
+
+# The values of a normalized condition key in the current request; empty if the key is absent.
+Context = Callable[[str], Sequence[str]]
+
+_VARIABLE = re.compile(r"\$\{([^{},]+)(?:, *'([^']*)' *)?\}")
+_ESCAPES = ("*", "?", "$")
+
+
+def no_context(key: str) -> Sequence[str]:
+    return ()
+
+
+class Patterns:
+    """Matches what any of several strings matches. Raises ValueError for an unknown variable."""
+
+    def __init__(
+        self,
+        texts: Iterable[str],
+        *,
+        wildcards: bool = True,
+        variables: bool = False,
+        ignore_case: bool = False,
+    ) -> None:
+        self._wildcards = wildcards
+        self._flags = re.DOTALL | (re.IGNORECASE if ignore_case else 0)
+        self._templates: list[str] = []
+        fixed = []
+        for text in texts:
+            if variables and _VARIABLE.search(text):
+                self._expand(text, lambda _: ("",))
+                self._templates.append(text)
+            else:
+                fixed.append(_regex(self._atoms(text)))
+        self._fixed = re.compile("|".join(fixed) if fixed else "(?!)", self._flags)
+
+    def matches(self, value: str, context: Context = no_context) -> bool:
+        if self._fixed.fullmatch(value):
+            return True
+        for template in self._templates:
+            if re.fullmatch(self._expand(template, context), value, self._flags):
+                return True
+        return False
+
+    def _atoms(self, text: str) -> list[str | None]:
+        """A regular expression for each character; None for a star."""
+        if not self._wildcards:
+            return [re.escape(text)]
+        return [None if c == "*" else "." if c == "?" else re.escape(c) for c in text]
+
+    def _expand(self, template: str, context: Context) -> str:
+        """A variable's value is literal text. Without a value or a default, nothing matches."""
+        atoms: list[str | None] = []
+        position = 0
+        for variable in _VARIABLE.finditer(template):
+            name, default = variable.groups()
+            values = (name,) if name in _ESCAPES else context(normalize_key(name))
+            value = values[0] if len(values) == 1 else default
+            if value is None:
+                return "(?!)"
+            atoms += [*self._atoms(template[position : variable.start()]), re.escape(value)]
+            position = variable.end()
+        return _regex(atoms + self._atoms(template[position:]))
+
+
+def _regex(atoms: Iterable[str | None]) -> str:
+    # The text between two stars matches at its first occurrence only (an atomic group), so only the
+    # last star backtracks. Full backtracking would take minutes for some keys.
+    parts = [""]
+    for atom in atoms:
+        if atom is None:
+            parts.append("")
+        else:
+            parts[-1] += atom
+    if len(parts) == 1:
+        return parts[0]
+    first, *middle, last = parts
+    return first + "".join(f"(?>.*?{part})" for part in middle if part) + f".*{last}"

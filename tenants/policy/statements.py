@@ -1,0 +1,86 @@
+"""Compiled policies and their evaluation: a Deny wins over an Allow, and the default is no."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from tenants.policy.conditions import Condition
+from tenants.policy.patterns import Context, Patterns, no_context
+from tenants.policy.vocabulary import ACTIONS
+
+EVERYONE = "*"
+
+
+class Decision(NamedTuple):
+    """Whether an action is allowed, and what decided it."""
+
+    allowed: bool
+    reason: str
+    # user_policy, bucket_policy, token_scope, bucket_acl, object_acl, owner, credential or default
+    source: str = "default"
+    # The deciding statement as it was written, and its position from 0.
+    statement: Mapping[str, Any] | None = None
+    position: int | None = None
+
+    @property
+    def is_explicit_deny(self) -> bool:
+        return not self.allowed and self.source != "default"
+
+
+NOT_ALLOWED = Decision(False, "No policy statement or ACL grant allows it.")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Statement:
+    """One statement. `principals` is None in a user's policy."""
+
+    decision: Decision
+    actions: Patterns
+    not_action: bool
+    resources: Patterns
+    not_resource: bool
+    principals: frozenset[str] | None = None
+    not_principal: bool = False
+    conditions: Sequence[Condition] = ()
+
+    def applies(self, resource: str, context: Context, names: Collection[str]) -> bool:
+        if self.principals is not None and self.principals.isdisjoint(names) != self.not_principal:
+            return False
+        if self.resources.matches(resource, context) == self.not_resource:
+            return False
+        return not self.conditions or all(one.holds(context) for one in self.conditions)
+
+
+class Policy:
+    """A compiled policy document."""
+
+    def __init__(self, statements: Sequence[Statement]) -> None:
+        self._statements = sorted(statements, key=lambda one: one.decision.allowed)
+        self._by_action: dict[str, list[Statement]] = {}
+        self.has_conditions = any(one.conditions for one in statements)
+        self.is_public = any(
+            one.decision.allowed
+            and EVERYONE in (one.principals or ())
+            and not any(condition.restricts_callers for condition in one.conditions)
+            for one in statements
+        )
+
+    def decide(
+        self, action: str, resource: str, context: Context = no_context, names: Collection[str] = ()
+    ) -> Decision:
+        """Evaluate for a caller whom `Principal` elements know by any of `names`."""
+        for statement in self.statements_for(action):
+            if statement.applies(resource, context, names):
+                return statement.decision
+        return NOT_ALLOWED
+
+    def statements_for(self, action: str) -> list[Statement]:
+        """The statements about an action, those that deny first."""
+        found = self._by_action.get(action)
+        if found is None:
+            found = [s for s in self._statements if s.actions.matches(action) != s.not_action]
+            if action in ACTIONS:
+                self._by_action[action] = found
+        return found

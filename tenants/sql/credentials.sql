@@ -1,0 +1,30 @@
+-- A token or a console user acting as a tenant's user (see tenants/principal.py). No row if it may not
+-- act as that user. PL/pgSQL, so that look-ups of access keys do not open these tables.
+CREATE OR REPLACE FUNCTION delegated_credential(credential text)
+RETURNS TABLE (revision bigint, user_id uuid, enabled boolean, expires_at timestamptz, scope text)
+LANGUAGE plpgsql STABLE ROWS 1 AS $$
+DECLARE
+    a_uuid constant text := '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}';
+    own_id text := split_part(credential, ':', 2);
+    acts_as uuid;
+BEGIN
+    -- A failed cast would fail the other look-ups of the same batch.
+    IF credential !~ ('^(token:' || a_uuid || '|console:[0-9]{1,9}):' || a_uuid || '$') THEN
+        RETURN;
+    END IF;
+    acts_as := split_part(credential, ':', 3);
+    IF starts_with(credential, 'token:') THEN
+        RETURN QUERY
+        SELECT t.revision, acts_as, NOT t.revoked, t.expires_at, json_build_array(t.scopes, t.buckets)::text
+        FROM api_token t
+        WHERE t.id = own_id::uuid AND (t.user_id = acts_as OR t.role = 'operator') IS TRUE;
+    ELSE
+        -- Everything that matters of a log-in decides whether there is a row, so its revision is constant.
+        RETURN QUERY
+        SELECT 0::bigint, acts_as, true, NULL::timestamptz, NULL::text
+        FROM auth_user l
+        WHERE l.id = own_id::integer AND l.is_active AND (l.is_superuser OR (
+            SELECT a.user_id = acts_as OR a.role = 'operator' FROM console_account a WHERE a.login_id = l.id));
+    END IF;
+END
+$$;
