@@ -21,7 +21,7 @@ def test_a_second_runner_of_one_home_is_refused(tmp_path: Path) -> None:
     first.prepare()
     first.lock()
 
-    with pytest.raises(Complaint, match=f"already running \\(process {os.getpid()}\\)"):
+    with pytest.raises(Complaint, match=f"already running in .* \\(process {os.getpid()}\\)"):
         second.lock()
 
 
