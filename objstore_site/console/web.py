@@ -6,6 +6,7 @@ sends or reads slowly keeps no one else from being answered (ADR 0020).
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 from importlib import import_module
@@ -23,9 +24,10 @@ CONNECTIONS = 500
 
 def serve_console(config: Config) -> None:
     """Serve the console until told to stop; what was begun has five seconds to end."""
-    # Before Django, which takes a second to load.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    # While Django loads, exit directly: an import callback could swallow SystemExit.
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     application = import_module("objstore_site.wsgi").application
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     waitress.serve(
         application,
         host=config.console.host,
