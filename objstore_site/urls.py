@@ -1,10 +1,10 @@
-"""The console's paths: Django admin now, REST and the dashboard beside it as they come."""
+"""The console's paths: the Django admin and the REST API."""
 
 from __future__ import annotations
 
 from django.contrib import admin
 from django.contrib.staticfiles.views import serve as serve_static
-from django.urls import path, re_path
+from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
 admin.site.site_header = "objstore"
@@ -14,6 +14,7 @@ admin.site.index_title = "Administration"
 urlpatterns = [
     path("", RedirectView.as_view(url="/admin/")),
     path("admin/", admin.site.urls),
+    path("", include("rest.urls")),
     # The admin's few style sheets; small enough not to deserve a server of their own.
     re_path(r"^static/(?P<path>.*)$", serve_static, {"insecure": True}),
 ]

@@ -1,0 +1,189 @@
+"""The base classes of all REST views: `ApiView` for management, `DataView` for buckets and data."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Coroutine, Mapping
+from functools import cached_property
+from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar
+from urllib.parse import unquote_to_bytes
+
+from django.http import HttpRequest
+from django.middleware.gzip import GZipMiddleware
+from rest_framework.exceptions import NotAuthenticated
+from rest_framework.permissions import SAFE_METHODS, BasePermission
+from rest_framework.renderers import JSONRenderer
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.serializers import Serializer
+from rest_framework.views import APIView
+
+from core.config import config
+from core.errors import InvalidURI
+from core.io.progress import StallWatchdog
+from core.names import new_id
+from core.request_context import RequestContext, acting_as
+from objects import authorization, blocking
+from objects.access.request import ClientInfo
+from objects.metadata.found import Found
+from objects.store import Store
+from rest import problems
+from rest.authentication import BearerAuthentication, ConsoleAuthentication
+from rest.parsers import AlwaysJson, BoundedJsonParser
+from rest.serializers import validated
+from tenants.models import Role
+from tenants.roles import Identity
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+TENANT_HEADER = "X-Objstore-Tenant"
+
+
+def call(
+    service: Callable[Concatenate[Store, P], Coroutine[Any, Any, T]],
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """`blocking.call` that fails with 503 when the service stops making progress."""
+
+    async def watched(store: Store) -> T:
+        with StallWatchdog(config().s3.stall_timeout_s).watch():
+            return await service(store, *args, **kwargs)
+
+    return blocking.call(watched)
+
+
+class HasRole(BasePermission):
+    """Requires authentication and the view's `role`."""
+
+    def has_permission(self, request: Request, view: Any) -> bool:
+        if request.auth is None:
+            raise NotAuthenticated("Send `Authorization: Bearer TOKEN`, or log in to the console.")
+        if role := view.role_for(request.method):
+            view.identity.require(role, change=request.method not in view.reading_methods)
+        return True
+
+
+class ApiView(APIView):
+    authentication_classes = (BearerAuthentication, ConsoleAuthentication)
+    permission_classes = (HasRole,)
+    parser_classes = (BoundedJsonParser,)
+    renderer_classes = (JSONRenderer,)
+    content_negotiation_class = AlwaysJson  # type: ignore[assignment]
+
+    # The least role that may call the view. None: the view authorizes each action itself.
+    role: ClassVar[str | None] = Role.OPERATOR
+    # The least role for methods that change something, if that is a higher one.
+    change_role: ClassVar[str | None] = None
+    reading_methods: ClassVar[tuple[str, ...]] = tuple(SAFE_METHODS)
+
+    @classmethod
+    def role_for(cls, method: str) -> str | None:
+        return cls.role if method in cls.reading_methods else cls.change_role or cls.role
+
+    @classmethod
+    def resource_name(cls) -> str:
+        """`BucketListView` is `bucket_list` in URL names, operation ids and metrics."""
+        return re.sub(r"(?<!^)(?=[A-Z])", "_", cls.__name__.removesuffix("View")).lower()
+
+    @property
+    def identity(self) -> Identity:
+        identity: object = self.request.auth
+        assert isinstance(identity, Identity)
+        return identity
+
+    @property
+    def chosen_tenant(self) -> str | None:
+        return self.request.headers.get(TENANT_HEADER) or None
+
+    def body(self, shape: type[Serializer[Any]]) -> dict[str, Any]:
+        """The validated JSON body. No body counts as `{}`."""
+        return validated(shape, {} if self.request.stream is None else self.request.data)
+
+    def query(self, shape: type[Serializer[Any]]) -> dict[str, Any]:
+        """The validated query parameters. Only list fields may be repeated."""
+        lists = {name for name, field in shape().fields.items() if hasattr(field, "child")}
+        given = self.request.query_params.lists()
+        return validated(
+            shape, {name: v if name in lists or len(v) > 1 else v[0] for name, v in given}
+        )
+
+    def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        method = str(request.method).lower()
+        self.context = RequestContext(
+            operation=f"{method if method in self.http_method_names else 'other'}"
+            f"_{self.resource_name()}",
+            principal="anonymous",
+            request_id=new_id().hex,
+            source_address=request.META.get("REMOTE_ADDR", ""),
+            origin="rest",
+        )
+        with acting_as(self.context):
+            response = super().dispatch(request, *args, **kwargs)
+        response["X-Request-Id"] = self.context.request_id
+        if isinstance(response, Response):
+            response["Cache-Control"] = "no-store"
+            return GZipMiddleware(lambda _: response.render())(request)
+        return response
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        super().initial(request, *args, **kwargs)
+        self.context.principal = self.identity.actor
+        try:
+            unquote_to_bytes(request.META.get("QUERY_STRING", "").encode("latin-1")).decode()
+        except UnicodeError:
+            raise InvalidURI("The query string is not valid UTF-8.") from None
+
+    def handle_exception(self, exc: Exception) -> Any:
+        return problems.response_for(exc)
+
+
+class DataView(ApiView):
+    role = None
+
+    @cached_property
+    def credential(self) -> str:
+        return self.identity.credential(self.chosen_tenant)
+
+    def client(
+        self, *, headers: Mapping[str, str] | None = None, query: Mapping[str, str] | None = None
+    ) -> ClientInfo:
+        """The request as policy conditions see it.
+
+        Pass, under S3's names, only the headers and parameters that the view acts on. Otherwise
+        a client could satisfy a condition with a header that has no effect.
+        """
+        sent = self.request.headers
+        common = {name: sent[name] for name in ("referer", "user-agent") if name in sent}
+        return ClientInfo(
+            peer=self.context.source_address,
+            secure=self.request.is_secure(),
+            auth_type="REST-HEADER",
+            headers={**common, **(headers or {})},
+            query=dict(query or {}),
+        )
+
+    def authorize(
+        self,
+        action: str,
+        bucket: str | None,
+        key: str | None = None,
+        *,
+        version_id: str | None = None,
+        wants_version: bool = False,
+        client: ClientInfo | None = None,
+        tags: Mapping[str, str] | None = None,
+    ) -> Found:
+        """`objects.authorization.authorize` for this request."""
+        return call(
+            authorization.authorize,
+            self.credential,
+            action,
+            bucket,
+            key,
+            version_id=version_id,
+            wants_version=wants_version,
+            client=client or self.client(),
+            tags=tags,
+        )

@@ -1,0 +1,39 @@
+"""An in-process store for each module, and fresh tenants and buckets for each test."""
+
+import importlib
+
+import pytest
+
+
+@pytest.fixture(scope="module")
+def site(module_database):
+    # A conftest may be loaded before Django is set up, and models need that.
+    with importlib.import_module("tests.rest.site").running_site() as running:
+        yield running
+
+
+@pytest.fixture
+def api(site):
+    """The admin of a new tenant, acting as its root user."""
+    return site.new_tenant()
+
+
+@pytest.fixture
+def other(site):
+    """The admin of another tenant."""
+    return site.new_tenant()
+
+
+@pytest.fixture
+def operator(site):
+    return site.new_tenant(role="operator")
+
+
+@pytest.fixture
+def bucket(api):
+    return api.new_bucket()
+
+
+@pytest.fixture
+def versioned(api):
+    return api.new_bucket(versioning="Enabled")

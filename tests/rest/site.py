@@ -1,0 +1,93 @@
+"""The REST API and an S3 gateway in this process, over real PostgreSQL and segments in memory."""
+
+import json
+from contextlib import contextmanager
+from functools import partialmethod
+from unittest.mock import patch
+
+from django.test import Client
+
+from buckets import control
+from core.config import config
+from core.io import bridge
+from core.names import random_hex
+from core.signing.sigv4_client import Signer
+from objects import blocking
+from s3.gateway import Gateway
+from tenants import accounts, credentials, tokens
+from tenants.models import AccountUser
+from tests.support.namespace import store_in_memory
+from tests.support.raw_asgi import RawClient, in_header
+
+
+class Api:
+    """One user, with a token for REST and an access key for S3."""
+
+    def __init__(self, site, user, **grant):
+        self.site, self.user, self.tenant = site, user, user.tenant
+        self.token, self.secret = tokens.issue(user, "test", **grant)
+        key = credentials.add_key(user)
+        self.signer = Signer(key.access_key, key.secret_key)
+
+    def request(self, method, path, body=b"", *, headers=None, expect=None, **query):
+        """`path` is below /api/v1/ unless it starts with a slash. Bodies are bytes or JSON."""
+        response = Client().generic(
+            method,
+            path if path.startswith("/") else f"/api/v1/{path}",
+            body if isinstance(body, bytes) else json.dumps(body),
+            headers={"Authorization": f"Bearer {self.secret}", **(headers or {})},
+            query_params=query,
+        )
+        assert expect in (None, response.status_code), response.getvalue()
+        return response
+
+    get = partialmethod(request, "GET")
+    head = partialmethod(request, "HEAD")
+    put = partialmethod(request, "PUT")
+    post = partialmethod(request, "POST")
+    patch = partialmethod(request, "PATCH")
+    delete = partialmethod(request, "DELETE")
+
+    def s3(self, method, target, body=b"", headers=None):
+        """A signed request to the S3 gateway."""
+        return self.site.send_s3(in_header(self.signer, method, target, body, headers))
+
+    def new_bucket(self, versioning=""):
+        made = control.create(self.tenant.id, f"bucket-{random_hex(12)}", region="us-east-1")
+        if versioning:
+            control.set_versioning(made.id, versioning)
+        return made.name
+
+    def new_user(self, *statements, **grant):
+        """Another user of this tenant, whose policy has these statements."""
+        policy = {"Version": "2012-10-17", "Statement": list(statements)}
+        user = AccountUser.objects.create(tenant=self.tenant, name=random_hex(12), policy=policy)
+        return Api(self.site, user, **grant)
+
+    def new_token(self, **grant):
+        return Api(self.site, self.user, **{"role": self.token.role, **grant})
+
+
+class Site:
+    def __init__(self, store):
+        self.store = store
+        self._gateway = RawClient(Gateway(config(), store))
+
+    def new_tenant(self, role="tenant_admin"):
+        name = accounts.create_tenant(f"tenant-{random_hex(12)}").tenant.name
+        return Api(self, accounts.find_user(name), role=role)
+
+    def send_s3(self, request):
+        return bridge.run(self._gateway.send(request))
+
+
+@contextmanager
+def running_site():
+    opening = store_in_memory()
+    store, _ = bridge.run(opening.__aenter__())
+    try:
+        with patch.object(blocking, "_stores", {}):
+            blocking.install(store)
+            yield Site(store)
+    finally:
+        bridge.run(opening.__aexit__(None, None, None))
