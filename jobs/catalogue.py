@@ -97,6 +97,11 @@ USAGE = Family(
     does="Aggregates usage deltas into bucket totals.",
     every_s=5,
 )
+INDEXES = Family(
+    name="indexes",
+    does="Builds missing database indexes without blocking writes.",
+    every_s=3600,
+)
 PARTITIONS = Family(
     name="partitions",
     does="Creates upcoming daily partitions and drops expired ones.",

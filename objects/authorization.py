@@ -125,8 +125,12 @@ def enforce(found: Found, request: AccessRequest) -> None:
         return
     question, version = found.question, found.version
     is_absent = question.key is not None and (version is None or version.is_marker)
+    # For an outsider it is the object's ACL that decides, and a missing object has none.
+    caller, bucket = request.caller, request.bucket
+    is_outsider = caller is None or bucket is None or caller.tenant_id != bucket.tenant_id
     if (
         is_absent
+        and is_outsider
         and not decision.is_explicit_deny
         and may_learn_absence(found, request.client, question.key)
     ):
@@ -201,7 +205,7 @@ async def require_on_upload(
     decision = explain(found, client, action, key)
     if not decision.allowed and not decision.is_explicit_deny:
         upload = await queries.upload(store.lanes, wire.upload_id(upload_id), found.bucket.id, key)
-        if upload is None or upload.initiator_id == (found.caller and found.caller.user_id):
+        if upload is not None and upload.initiator_id == (found.caller and found.caller.user_id):
             action = "s3:PutObject"
     require(found, client, action, key)
 

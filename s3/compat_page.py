@@ -72,14 +72,13 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - Conflicting subresources and unsupported methods are rejected before authentication.
 - The bucket names `health` and `ready` are reserved for health checks.
 - A host `NAME.domain` with an invalid bucket name is `400 InvalidBucketName`.
-- Canned ACLs are validated, stored and returned, but grant no access. Other grants are
-  `501 NotImplemented`. `BucketOwnerEnforced` rejects ACLs.
+- ACLs, bucket policies, CORS and POST forms are described in [Access control](access-control.md).
 - `If-None-Match` with an entity tag on a write is honoured. A conditional delete of a key that does
   not exist is 204 and leaves no delete marker.
 - An unsupported condition (`If-Unmodified-Since` on a write, `If-None-Match`
   on a delete) is `501 NotImplemented`, and nothing happens.
 - `x-amz-tagging` on a write needs `s3:PutObjectTagging` too, and `x-amz-acl` `s3:PutObjectAcl`
-  unless it says `private`. A copy that includes tags needs `s3:PutObjectTagging`, and
+  if it grants to third parties. A copy that includes tags needs `s3:PutObjectTagging`, and
   `s3:GetObjectTagging` for its source.
 - A part number beyond the last part is `416 InvalidPartNumber`. GetObject counts the parts that
   were completed; GetObjectAttributes shows the numbers they were uploaded with.

@@ -18,7 +18,7 @@ from tenants.principal import Caller
 CALLER = """
 SELECT k.revision, u.revision, t.revision, c.id, k.secret, k.enabled, k.expires_at, k.scope,
        u.id, u.name, u.is_root, u.policy::text, t.id, t.account_id, t.canonical_id,
-       t.display_name, u.suspended OR t.suspended
+       t.display_name, u.suspended OR t.suspended, t.name
 FROM (SELECT %s::text AS id) c,
      LATERAL (SELECT revision, user_id, enabled, expires_at, NULL AS scope, secret
                 FROM access_key WHERE id = c.id
@@ -39,7 +39,7 @@ def load_caller(credential: str) -> Caller | None:
 def caller_from_row(row: Sequence[Any], keys: Keyring) -> Caller:
     (
         key_id, sealed, enabled, expires_at, scope, user_id, user_name, is_root, policy,
-        tenant_id, account_id, canonical_id, display_name, suspended,
+        tenant_id, account_id, canonical_id, display_name, suspended, tenant_name,
     ) = row[3:]  # fmt: skip
     return Caller(
         key_id=key_id,
@@ -55,6 +55,7 @@ def caller_from_row(row: Sequence[Any], keys: Keyring) -> Caller:
         canonical_id=canonical_id,
         display_name=display_name,
         suspended=suspended,
+        tenant_name=tenant_name,
         scope=None if scope is None else scope_policy(*json.loads(scope)),
     )
 

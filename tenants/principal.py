@@ -53,6 +53,7 @@ class Caller:
         display_name: str,
         suspended: bool,
         scope: Policy | None = None,
+        tenant_name: str = "",
     ) -> None:
         self.key_id = key_id
         self.secret = secret
@@ -71,8 +72,8 @@ class Caller:
         self.scope = scope
         self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else f"user/{user_name}")
         # How a bucket policy can name this user; and this user or its whole tenant.
-        self.own_names = (EVERYONE, self.arn)
-        self.names = (*self.own_names, account_id, canonical_id)
+        self.own_names = (EVERYONE, self.arn, self.arn.replace(account_id, tenant_name, 1))
+        self.names = (*self.own_names, account_id, canonical_id, f"arn:aws:iam::{tenant_name}:root")
 
     def __repr__(self) -> str:
         # Never the secret: a Caller may end up in a traceback.

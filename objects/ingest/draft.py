@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
+from uuid import UUID
 
 
 class ChecksumClaim(Protocol):
@@ -27,6 +28,7 @@ class Conditions:
     if_none_match: str | None = None
     if_match_size: int | None = None
     if_match_last_modified: datetime | None = None
+    if_version: UUID | None = None  # `VersionView.id`, which a null version has too
 
     def as_json(self) -> dict[str, Any] | None:
         """The form the commit function judges; None when there is no condition."""
@@ -39,6 +41,8 @@ class Conditions:
             wanted["size"] = self.if_match_size
         if self.if_match_last_modified is not None:
             wanted["modified"] = self.if_match_last_modified
+        if self.if_version is not None:
+            wanted["id"] = self.if_version
         return wanted or None
 
 

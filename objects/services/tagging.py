@@ -39,7 +39,13 @@ async def amend(store: Store, found: Found, key: str, changed: Mapping[str, obje
         "amend",
         found,
         key,
-        {"bucket_id": bucket.id, "key": key, "version_id": named, "set": changed},
+        {
+            "bucket_id": bucket.id,
+            "key": key,
+            "version_id": named,
+            "expected_id": version.id,
+            "set": changed,
+        },
     )
     outcome = await store.commit(row, found)
     if outcome.outcome == "done":

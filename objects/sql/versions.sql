@@ -14,12 +14,15 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- Why a write may not follow `old`; NULL when it may. `conditions`: match, none_match (arrays of etags or
--- "*"), size, modified.
+-- "*"), size, modified, id (of the version acted on).
 CREATE OR REPLACE FUNCTION judge_write(conditions jsonb, old version) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     present boolean := old.id IS NOT NULL AND NOT old.is_marker;
 BEGIN
+    IF conditions ? 'id' AND old.id IS DISTINCT FROM (conditions ->> 'id')::uuid THEN
+        RETURN 'precondition';
+    END IF;
     IF present AND conditions -> 'none_match' ?| ARRAY['*', old.etag] THEN
         RETURN 'precondition';
     END IF;
@@ -41,6 +44,9 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
     IF old.id IS NULL OR conditions IS NULL THEN
         RETURN NULL;
+    END IF;
+    IF conditions ? 'id' AND old.id IS DISTINCT FROM (conditions ->> 'id')::uuid THEN
+        RETURN 'precondition';
     END IF;
     IF conditions ? 'match' AND NOT conditions -> 'match' ? '*'
        AND (old.is_marker OR NOT conditions -> 'match' ? old.etag) THEN
@@ -253,6 +259,11 @@ BEGIN
     IF old.id IS NULL OR old.is_marker THEN
         result.outcome := CASE WHEN old.is_marker THEN 'marker' ELSE 'absent' END;
         RETURN result;
+    END IF;
+    -- The null version that was authorized has been overwritten, and this change with it.
+    IF old.id <> (body ->> 'expected_id')::uuid THEN
+        PERFORM reach_standby();
+        RETURN ROW('done', NULL, NULL, NULL, true, false, 0, 0, 0)::commit_outcome;
     END IF;
     result := ROW('done', old.id, nextval('version_seq'), old.last_modified, old.is_null, false, 0, 0, 0
                  )::commit_outcome;

@@ -147,5 +147,7 @@ class PostPolicy:
                     f"Invalid according to Policy: Policy Condition failed: {failed}"
                 )
         extra = fields.keys() - {name for _, name, _ in self.conditions} - _NEED_NO_CONDITION
-        if names := ", ".join(sorted(name for name in extra if not name.startswith("x-ignore-"))):
+        if names := ", ".join(
+            sorted(name for name in extra if not name.startswith(("x-ignore-", "x-amz-checksum-")))
+        ):
             raise AccessDenied(f"Invalid according to Policy: Extra input fields: {names}")

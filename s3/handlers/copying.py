@@ -87,8 +87,10 @@ async def copy_object(call: Call, store: Store) -> Reply:
         raise InvalidArgument(argument_name="Range", argument_value=call.headers["range"])
     source = parse_source(call.headers["x-amz-copy-source"])
     asked = _asked(call)
+    await drafts.authorized(call, store, asked.draft)
     found, version = await _look(call, store, source)
-    draft = await drafts.authorized(call, store, _draft(call, source, found, version, asked))
+    draft = _draft(call, source, found, version, asked)
+    authorization.require_for_draft(call.found, call, key_of(call), draft)
     # The tags that the copy really gets need not be those of the x-amz-tagging header.
     authorization.require(call.found, call, "s3:PutObject", call.key, tags=draft.tags)
     written = await copy.copy(

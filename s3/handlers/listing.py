@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument
-from objects.services import listing
+from objects.services import listing, owners
 from objects.store import Store
 from s3.request.paging import limit, read_token, write_token
 from s3.request.subject import bucket_of
 from s3.shapes.buckets import Party
-from s3.shapes.listing import Asked, objects_result, objects_v2_result, versions_result
+from s3.shapes.listing import Asked, Others, objects_result, objects_v2_result, versions_result
 from s3.shapes.names import Encoder
 from s3.wire import Call, Header, Reply, header, xml_reply
 
@@ -37,6 +37,7 @@ async def list_objects(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner_of(bucket_of(call)),
+            others=await _other_owners(call, store, page),
             marker=marker,
             next_marker=page.next if page.truncated and asked.delimiter else None,
             truncated=page.truncated,
@@ -54,6 +55,7 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
             argument_value=call.query["list-type"],
         )
     asked = _asked(call)
+    with_owners = _is_true(call.query, "fetch-owner")
     token = call.query.get("continuation-token")
     start_after = call.query.get("start-after")
     after = read_token(token) if token else (start_after or "")
@@ -65,7 +67,8 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
             asked,
             page.entries,
             page.prefixes,
-            owner=owner_of(bucket_of(call)) if _is_true(call.query, "fetch-owner") else None,
+            owner=owner_of(bucket_of(call)) if with_owners else None,
+            others=await _other_owners(call, store, page) if with_owners else {},
             count=len(page.entries) + len(page.prefixes),
             start_after=start_after,
             token=token,
@@ -101,6 +104,7 @@ async def list_object_versions(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner_of(bucket_of(call)),
+            others=await _other_owners(call, store, page),
             key_marker=key_marker,
             version_id_marker=version_id_marker,
             next_markers=page.next if page.truncated else None,
@@ -109,8 +113,15 @@ async def list_object_versions(call: Call, store: Store) -> Reply:
 
 
 def owner_of(bucket: BucketView) -> Party:
-    """Return the bucket's owner, which is also the owner of all it holds."""
+    """Return the bucket's owner."""
     return Party(canonical_id=bucket.canonical_id, display_name=bucket.display_name)
+
+
+async def _other_owners(
+    call: Call, store: Store, page: listing.Page | listing.VersionPage
+) -> Others:
+    found = await owners.of_versions(store, bucket_of(call), [row[0] for row in page.entries])
+    return {version: Party(*owner).shown() for version, owner in found.items()}
 
 
 def _asked(call: Call) -> Asked:

@@ -6,16 +6,16 @@ from core.errors import InvalidArgument, InvalidRequest
 from core.hashing import checksums
 from core.names import is_hex
 from objects import authorization
-from objects.services import multipart, uploads
+from objects.services import multipart, owners, uploads
 from objects.services.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import new_version_header
-from s3.handlers.listing import owner_of
 from s3.request.bodies import parsed, read_whole
 from s3.request.paging import limit, number
 from s3.request.subject import bucket_of, key_of
 from s3.shapes import multipart as shapes
+from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
 from s3.wire import Call, Header, Reply, header, xml_reply
 
@@ -143,13 +143,13 @@ async def list_multipart_uploads(call: Call, store: Store) -> Reply:
         upload_id_marker=upload_id_marker or None,
         limit=min(asked, MAX_UPLOADS),
     )
-    owner = owner_of(bucket_of(call))
+    parties = await owners.of_uploads(store, bucket_of(call), [u.upload_id for u in page.uploads])
     rows = [
         shapes.UploadRow(
             key=upload.key,
             upload_id=upload.upload_id,
-            initiator=owner,
-            owner=owner,
+            initiator=Party(*parties[upload.upload_id][0]),
+            owner=Party(*parties[upload.upload_id][1]),
             storage_class=upload.storage_class,
             initiated=upload.initiated,
             checksum_algorithm=upload.checksum_algorithm,

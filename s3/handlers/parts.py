@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from objects import authorization
-from objects.services import multipart, uploads
+from objects.services import multipart, owners, uploads
 from objects.store import Store
 from s3.handlers import drafts
-from s3.handlers.listing import owner_of
 from s3.handlers.object_write import checksum_echo
 from s3.request.paging import limit
 from s3.request.subject import bucket_of, key_of
 from s3.shapes import multipart as shapes
+from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
 from s3.wire import Call, Reply, xml_reply
 
@@ -54,7 +54,9 @@ async def list_parts(call: Call, store: Store) -> Reply:
         after=marker,
         limit=min(asked, MAX_PARTS),
     )
-    owner = owner_of(bucket_of(call))
+    [(initiator, owner)] = (
+        await owners.of_uploads(store, bucket_of(call), [page.upload.upload_id])
+    ).values()
     rows = [
         shapes.PartRow(
             number=part.number,
@@ -72,8 +74,8 @@ async def list_parts(call: Call, store: Store) -> Reply:
             bucket=bucket_of(call).name,
             key=key_of(call),
             upload_id=query["uploadId"],
-            initiator=owner,
-            owner=owner,
+            initiator=Party(*initiator),
+            owner=Party(*owner),
             storage_class=page.upload.storage_class,
             marker=marker,
             next_marker=rows[-1].number if page.truncated and rows else None,

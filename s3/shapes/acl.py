@@ -21,7 +21,8 @@ _XML_KINDS = {
 def acl_result(acl: AclDescription) -> bytes:
     """Print AccessControlPolicy."""
     owner = Party(canonical_id=acl.owner, display_name=acl.display_names.get(acl.owner, ""))
-    grants = "".join(_printed_grant(grant, acl.display_names) for grant in acl.grants)
+    groups_first = sorted(acl.grants, key=lambda grant: grant.grantee not in GROUPS)
+    grants = "".join(_printed_grant(grant, acl.display_names) for grant in groups_first)
     return xml.document(
         "AccessControlPolicy", f"{owner.shown()}<AccessControlList>{grants}</AccessControlList>"
     )

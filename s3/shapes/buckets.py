@@ -15,7 +15,7 @@ from s3.shapes.tagging import bucket_tags
 from s3.shapes.xml import element, timestamp
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(frozen=True, slots=True)
 class Party:
     """An owner or initiator as S3 shows it."""
 

@@ -18,6 +18,10 @@ ObjectRow = tuple[str, str, str, int, str, Mapping[str, str] | None]
 # key, version id, is latest, is marker, then as above
 VersionRow = tuple[str, str, bool, bool, str, str, int, str, Mapping[str, str] | None]
 
+# The printed owners of objects that other tenants own, by key and version id (None: current).
+Others = Mapping[tuple[str, str | None], str]
+NO_OTHERS: Others = {}
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Asked:
@@ -46,6 +50,7 @@ def objects_result(
     prefixes: Iterable[str],
     *,
     owner: Party,
+    others: Others = NO_OTHERS,
     marker: str,
     next_marker: str | None,
     truncated: bool,
@@ -58,7 +63,7 @@ def objects_result(
             element("Marker", asked.encode(marker)),
             element("NextMarker", asked.encode.marker(next_marker)),
             element("IsTruncated", truncated),
-            object_rows(rows, asked.encode, owner),
+            object_rows(rows, asked.encode, owner, others),
             asked.encode.common_prefixes(prefixes),
         ),
     )
@@ -70,6 +75,7 @@ def objects_v2_result(
     prefixes: Iterable[str],
     *,
     owner: Party | None,
+    others: Others = NO_OTHERS,
     count: int,
     start_after: str | None,
     token: str | None,
@@ -85,7 +91,7 @@ def objects_v2_result(
             element("ContinuationToken", token),
             element("NextContinuationToken", next_token),
             element("IsTruncated", next_token is not None),
-            object_rows(rows, asked.encode, owner),
+            object_rows(rows, asked.encode, owner, others),
             asked.encode.common_prefixes(prefixes),
         ),
     )
@@ -97,6 +103,7 @@ def versions_result(
     prefixes: Iterable[str],
     *,
     owner: Party,
+    others: Others = NO_OTHERS,
     key_marker: str,
     version_id_marker: str,
     next_markers: tuple[str, str | None] | None,
@@ -112,27 +119,31 @@ def versions_result(
             element("NextKeyMarker", asked.encode.marker(next_key)),
             element("NextVersionIdMarker", next_version),
             element("IsTruncated", next_markers is not None),
-            version_rows(rows, asked.encode, owner),
+            version_rows(rows, asked.encode, owner, others),
             asked.encode.common_prefixes(prefixes),
         ),
     )
 
 
-def object_rows(rows: Iterable[ObjectRow], encode: Encoder, owner: Party | None) -> str:
+def object_rows(
+    rows: Iterable[ObjectRow], encode: Encoder, owner: Party | None, others: Others = NO_OTHERS
+) -> str:
     """Print Contents elements."""
     spelled, owned = encode.printed, owner.shown() if owner else ""
     return "".join(
         [
             f"<Contents><Key>{spelled(key)}</Key><LastModified>{stamp(modified)}</LastModified>"
-            f"<ETag>&quot;{etag}&quot;</ETag><Size>{size}</Size>{owned}"
-            f"<StorageClass>{storage_class}</StorageClass>"
+            f"<ETag>&quot;{etag}&quot;</ETag><Size>{size}</Size>"
+            f"{others.get((key, None), owned)}<StorageClass>{storage_class}</StorageClass>"
             f"{_checksum(checksum) if checksum else ''}</Contents>"
             for key, modified, etag, size, storage_class, checksum in rows
         ]
     )
 
 
-def version_rows(rows: Iterable[VersionRow], encode: Encoder, owner: Party) -> str:
+def version_rows(
+    rows: Iterable[VersionRow], encode: Encoder, owner: Party, others: Others = NO_OTHERS
+) -> str:
     """Print Version and DeleteMarker elements in one sequence."""
     spelled, owned = encode.printed, owner.shown()
     return "".join(
@@ -144,8 +155,8 @@ def version_rows(rows: Iterable[VersionRow], encode: Encoder, owner: Party) -> s
             else f"<Version><Key>{spelled(key)}</Key><VersionId>{version_id}</VersionId>"
             f"<IsLatest>{'true' if latest else 'false'}</IsLatest>"
             f"<LastModified>{stamp(modified)}</LastModified>"
-            f"<ETag>&quot;{etag}&quot;</ETag><Size>{size}</Size>{owned}"
-            f"<StorageClass>{storage}</StorageClass>"
+            f"<ETag>&quot;{etag}&quot;</ETag><Size>{size}</Size>"
+            f"{others.get((key, version_id), owned)}<StorageClass>{storage}</StorageClass>"
             f"{_checksum(checksum) if checksum else ''}</Version>"
             for key, version_id, latest, marker, modified, etag, size, storage, checksum in rows
         ]

@@ -19,7 +19,8 @@ ARN_PREFIX = "arn:aws:s3:::"
 
 _ELEMENTS = {"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"}
 _ACCOUNT = re.compile(r"(?:arn:aws:iam::)?([0-9]{12}|[0-9a-f]{64})(?::root)?")
-_IDENTITY = re.compile(r"arn:aws:(iam|sts)::[0-9]{12}:(user|role|assumed-role)/[^*?]+")
+# In an ARN, a tenant's name can stand for its account id.
+_IDENTITY = re.compile(r"arn:aws:(iam|sts)::[^:*?]+:(root|(user|role|assumed-role)/[^*?]+)")
 _Document = Mapping[str, Any]
 
 

@@ -2,8 +2,6 @@
 
 import pytest
 
-from tests.s3.refusals import refused
-
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 
 
@@ -69,20 +67,6 @@ def test_a_list_sent_as_a_document_that_is_canned_is_kept(s3, bucket) -> None:
     assert grants(s3.get_bucket_acl(Bucket=bucket)) == grants(shown)
 
 
-def test_other_grants_are_not_pretended(s3, other_account, account, bucket) -> None:
-    grantee = {"Type": "CanonicalUser", "ID": other_account.canonical_id}
-    policy = {
-        "Owner": {"ID": account.canonical_id},
-        "Grants": [{"Grantee": grantee, "Permission": "READ"}],
-    }
-
-    with refused(501, "NotImplemented"):
-        s3.put_bucket_acl(Bucket=bucket, AccessControlPolicy=policy)
-    with refused(501, "NotImplemented"):
-        s3.put_bucket_acl(Bucket=bucket, GrantRead=f"id={other_account.canonical_id}")
-    assert len(s3.get_bucket_acl(Bucket=bucket)["Grants"]) == 1
-
-
 @pytest.mark.parametrize(
     ("headers", "body", "code"),
     [
@@ -108,12 +92,3 @@ def test_the_list_of_a_version_is_its_own(s3, versioned) -> None:
 
     assert len(s3.get_object_acl(Bucket=versioned, Key="a")["Grants"]) == 2
     assert len(s3.get_object_acl(Bucket=versioned, Key="a", VersionId=first)["Grants"]) == 1
-
-
-def test_a_public_list_lets_nobody_in(raw, s3, other_s3, bucket) -> None:
-    s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
-    s3.put_object(Bucket=bucket, Key="a", Body=b"x", ACL="public-read")
-
-    assert raw.unsigned("GET", f"/{bucket}/a").status == 403
-    with refused(403, "AccessDenied"):
-        other_s3.get_object(Bucket=bucket, Key="a")

@@ -61,6 +61,11 @@ def test_another_tenant_owns_what_it_writes(s3, other_s3, account, other_account
     other_s3.put_object(Bucket=bucket, Key="theirs")
     other_s3.put_object(Bucket=bucket, Key="given", ACL="bucket-owner-read")
 
+    listed = (
+        s3.list_objects(Bucket=bucket)["Contents"]
+        + s3.list_object_versions(Bucket=bucket)["Versions"]
+    )
+    assert {row["Owner"]["ID"] for row in listed} == {other_account.canonical_id}
     s3.get_object(Bucket=bucket, Key="given")
     with fails():
         s3.get_object(Bucket=bucket, Key="theirs")

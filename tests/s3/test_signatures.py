@@ -56,7 +56,9 @@ class Reached:
         self.count = 0
 
     def find(self, *asked: Any) -> Operation:
-        return replace(match(*asked), handler=self)
+        operation = match(*asked)
+        # A form is authenticated by its own handler.
+        return operation if operation.body == "form" else replace(operation, handler=self)
 
     async def __call__(self, call: Call, store: Any) -> Reply:
         while await call.body.read():

@@ -29,6 +29,7 @@ EMPTY = {
 }
 DELETABLE = ["policy", "tagging", "cors", "lifecycle", "website", "encryption",
              "publicAccessBlock", "ownershipControls", "replication", "metrics&id=a"]  # fmt: skip
+SUPPORTED = ("policy", "cors", "publicAccessBlock", "lifecycle")
 REFUSED = ["policy", "cors", "lifecycle", "website", "encryption", "object-lock", "replication",
            "logging", "notification", "accelerate", "requestPayment",
            "publicAccessBlock", "default-storage-class"]  # fmt: skip
@@ -54,7 +55,7 @@ def test_deleting_what_was_never_configured_succeeds(raw, bucket, query: str) ->
     assert raw("HEAD", f"/{bucket}").status == 200
 
 
-@pytest.mark.parametrize("query", REFUSED)
+@pytest.mark.parametrize("query", [query for query in REFUSED if query not in SUPPORTED])
 def test_what_would_have_no_effect_is_refused(raw, bucket, query: str) -> None:
     answer = raw("PUT", f"/{bucket}?{query}", body=b"{}")
 
@@ -96,10 +97,6 @@ def test_a_torrent_is_never_the_data(raw, s3, bucket) -> None:
 @pytest.mark.parametrize("query", ["restore", "select&select-type=2"])
 def test_what_comes_later_is_not_implemented(raw, bucket, query: str) -> None:
     assert raw("POST", f"/{bucket}/a?{query}").status == 501
-
-
-def test_a_form_upload_is_not_implemented(raw, bucket) -> None:
-    assert raw("POST", f"/{bucket}").status == 501
 
 
 def test_a_preflight_of_a_presigned_address_is_answered_alike(raw, s3, bucket) -> None:

@@ -35,7 +35,6 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "ListObjectVersions": ("s3:ListBucketVersions",),
     "ListMultipartUploads": ("s3:ListBucketMultipartUploads",),
     "DeleteObjects": ("s3:DeleteObject",),
-    "PostObject": ("s3:PutObject",),
     "GetBucketLocation": ("s3:GetBucketLocation",),
     "GetBucketVersioning": ("s3:GetBucketVersioning",),
     "PutBucketVersioning": ("s3:PutBucketVersioning",),
@@ -147,7 +146,7 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "PutObjectAnnotation": ("s3:PutObjectAnnotation", "s3:PutObjectAnnotation"),
     "DeleteObjectAnnotation": ("s3:DeleteObjectAnnotation", "s3:DeleteObjectAnnotation"),
 }
-PUBLIC = {"Preflight"}
+PUBLIC = {"Preflight", "PostObject"}
 
 BODIES = {
     "PutBucketVersioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",

@@ -17,6 +17,7 @@ from django.core.management.commands import migrate
 from django.db import OperationalError, connections, transaction
 from psycopg.errors import DeadlockDetected, LockNotAvailable
 
+from objects.maintenance import indexes
 from objstore_site import functions
 
 _LOCK_TIMEOUT = "SET LOCAL lock_timeout = '2s'"
@@ -49,3 +50,4 @@ class Command(migrate.Command):
             super().handle(*args, **options)
             if options["app_label"] is None and not only_looks:
                 functions.install()
+                indexes.ensure()

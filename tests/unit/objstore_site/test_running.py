@@ -54,4 +54,5 @@ def test_the_server_ends_an_idle_transaction_of_django_as_well() -> None:
     assert django_database(database)["OPTIONS"]["options"].split(" -c ") == [
         "-c idle_in_transaction_session_timeout=60000",
         "work_mem=64MB",
+        "synchronous_commit=on",
     ]

@@ -70,7 +70,7 @@ def test_a_dead_disk_is_replaced_by_a_new_drive_at_its_path(three_zones: list[Dr
 
 @pytest.mark.parametrize("force", [[], ["--force"]])
 def test_a_drive_in_use_is_not_removed(three_zones: list[Drive], force: list[str]) -> None:
-    with pytest.raises(CommandError, match="this one is active: take it away first"):
+    with pytest.raises(CommandError, match="this one is active: unmount it first"):
         run("drive", "remove", str(three_zones[0].pk), *force)
 
     assert set(Drive.objects.values_list("state", flat=True)) == {"active"}
@@ -80,7 +80,7 @@ def test_a_fenced_drive_is_removed_when_it_is_said_to_be_dead(three_zones: list[
     dead = three_zones[0]
     store_coded([drive.pk for drive in three_zones[:9]])
     Drive.objects.filter(pk=dead.pk).update(state="fenced")
-    with pytest.raises(CommandError, match="this one is fenced: say --force"):
+    with pytest.raises(CommandError, match="this one is fenced: use --force"):
         run("drive", "remove", str(dead.pk))
 
     assert run_json("drive", "remove", str(dead.pk), "--force")["state"] == "removed"
@@ -90,7 +90,7 @@ def test_drives_of_a_node_that_never_returns_are_removed(three_zones: list[Drive
     numbers = [drive.pk for drive in three_zones]
     store_coded([*numbers[:3], *numbers[4:7], *numbers[8:11]])
     Node.objects.filter(name="node-1").update(state="down")
-    with pytest.raises(CommandError, match="on a node that is down: say --force"):
+    with pytest.raises(CommandError, match="on a node that is down: use --force"):
         run("drive", "remove", str(numbers[0]))
 
     for number in numbers[:4]:

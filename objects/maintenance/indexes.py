@@ -1,0 +1,60 @@
+"""Secondary indexes of `version`, built without blocking writes. Add new ones to `INDEXES`.
+
+A migration runs in a transaction, where building an index would block writes to a large table for
+minutes. So `migrate` builds these only while the table is small, and otherwise queues the `indexes`
+job. Queries must be correct without them. Each needs a predicate that no data-path statement
+implies, or the planner could prefer it under stale statistics.
+"""
+
+from __future__ import annotations
+
+from core.config import config
+from core.db import conninfo
+from django_common import statements
+from jobs.catalogue import INDEXES as INDEXES_JOB
+from jobs.enqueue import enqueue
+
+# c: current object, m: current delete marker, n: noncurrent.
+STATE = "(CASE WHEN NOT is_latest THEN 'n' WHEN is_marker THEN 'm' ELSE 'c' END)"
+# When the version entered that state, and the UTC day of it.
+SINCE = "coalesce(superseded_at, last_modified)"
+DAY = f"(({SINCE} AT TIME ZONE 'UTC')::date)"
+# Always true. A query repeats it to make `version_age` eligible.
+BY_AGE = "last_modified > '-infinity'"
+
+INDEXES = {
+    "version_age": f"(bucket_id, {STATE}, storage_class, {DAY}, key, rank) WHERE {BY_AGE}",
+    "version_foreign": "(bucket_id, key) WHERE owner_id IS NOT NULL",
+}
+SMALL_TABLE_BYTES = 16 << 20
+
+_MISSING = """
+    SELECT name FROM unnest(%s::text[]) AS name
+     WHERE NOT EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass(name) AND indisvalid)
+"""
+
+
+def missing() -> list[str]:
+    """The indexes that do not exist, or whose build was interrupted."""
+    return [name for (name,) in statements.rows(_MISSING, list(INDEXES))]
+
+
+def ensure() -> None:
+    """In the migration's transaction: build what is missing, or queue the job that does."""
+    for name in missing():
+        if statements.one("SELECT pg_relation_size('version')") > SMALL_TABLE_BYTES:
+            enqueue(INDEXES_JOB)
+        else:
+            statements.changed(f"DROP INDEX IF EXISTS {name}")
+            statements.changed(f"CREATE INDEX {name} ON version {INDEXES[name]}")
+
+
+def build_concurrently(name: str) -> bool:
+    """Build one index while writes go on. False if another process is building one."""
+    with conninfo.connect(config().database, "objstore indexes", autocommit=True) as connection:
+        connection.execute("SET statement_timeout = 0")
+        [(is_alone,)] = connection.execute("SELECT pg_try_advisory_lock(hashtext('indexes'))")
+        if is_alone and name in missing():
+            connection.execute(f"DROP INDEX CONCURRENTLY IF EXISTS {name}")
+            connection.execute(f"CREATE INDEX CONCURRENTLY {name} ON version {INDEXES[name]}")
+        return bool(is_alone)
