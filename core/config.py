@@ -87,10 +87,10 @@ class S3:
 
 @dataclass(frozen=True, kw_only=True)
 class Console:
-    """The console port: Django admin."""
+    """The console port: the REST API and the Django admin."""
     host: str = setting("127.0.0.1", "Address the console listens on.")
     port: int = setting("9001", "Port the console listens on.", kind=text.port)
-    threads: int = setting("4", "Maximum concurrent requests; each uses a database connection.", kind=text.positive)
+    threads: int = setting("4", "Threads that run requests; each uses a database connection. Transferring an object body needs none.", kind=text.positive)
     allowed_hosts: tuple[str, ...] = setting("*", "Allowed values of the Host header.")
     url: str = setting("", "Public URL of a console behind a proxy, such as `https://console.example.org`. With https, cookies are marked Secure. Unless `proxy.trusted` is set, every peer is then trusted as a proxy.", kind=text.origin)
     login_failures: int = setting("10", "Failed log-ins after which a user name, or an address, is locked out.", kind=text.positive)
@@ -101,7 +101,7 @@ class Console:
 
 @dataclass(frozen=True, kw_only=True)
 class Tls:
-    """HTTPS on the S3 port. The files are reloaded when they change."""
+    """HTTPS on the S3 and console ports. The files are reloaded when they change."""
     cert_file: Path | None = setting("", "PEM certificate chain. Setting it turns TLS on.", kind=text.optional_path)
     key_file: Path | None = setting("", "PEM private key without a passphrase, unless the certificate file contains it.", kind=text.optional_path)
 

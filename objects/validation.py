@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import binascii
 import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import unquote_to_bytes
@@ -11,6 +13,7 @@ from core.config import Limits
 from core.errors import (
     EntityTooLarge,
     InvalidArgument,
+    InvalidDigest,
     InvalidStorageClass,
     InvalidTag,
     MetadataTooLarge,
@@ -80,6 +83,20 @@ def parse_tagging_header(header: str) -> dict[str, str]:
     """Read `x-amz-tagging`: query-encoded pairs."""
     pairs = (pair.partition("=") for pair in header.split("&") if pair)
     return object_tags((_decoded(name), _decoded(value)) for name, _, value in pairs)
+
+
+def content_md5(headers: Mapping[str, str]) -> bytes | None:
+    """Return the raw digest that Content-MD5 claims."""
+    text = headers.get("content-md5")
+    if text is None:
+        return None
+    try:
+        raw = base64.b64decode(text, validate=True)
+    except (ValueError, binascii.Error):
+        raw = b""
+    if len(raw) != 16:
+        raise InvalidDigest()
+    return raw
 
 
 def _check_headers(headers: Mapping[str, str]) -> None:

@@ -114,6 +114,7 @@ STATIC_ROOT = _config.home / "static"
 CSRF_TRUSTED_ORIGINS = [_config.console.url] if _config.console.url else []
 if _config.console.url.startswith("https:"):
     SECURE_PROXY_SSL_HEADER = ("HTTP_X_FORWARDED_PROTO", "https")
+if _config.console.url.startswith("https:") or _config.tls.cert_file:
     SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = True
 SESSION_COOKIE_HTTPONLY = True
 SESSION_COOKIE_SAMESITE = "Lax"

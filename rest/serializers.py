@@ -28,3 +28,7 @@ def validated(shape: type[serializers.Serializer[Any]], data: Any) -> dict[str, 
     serializer = shape(data=data)
     serializer.is_valid(raise_exception=True)
     return dict(serializer.validated_data)
+
+
+class TagsSerializer(Shape):
+    tags = serializers.DictField(child=Text(allow_blank=True))

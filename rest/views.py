@@ -77,6 +77,8 @@ class ApiView(APIView):
     # The least role for methods that change something, if that is a higher one.
     change_role: ClassVar[str | None] = None
     reading_methods: ClassVar[tuple[str, ...]] = tuple(SAFE_METHODS)
+    # PUT takes an object body through `rest.transfers.receive`.
+    streams_body: ClassVar[bool] = False
 
     @classmethod
     def role_for(cls, method: str) -> str | None:
@@ -121,6 +123,7 @@ class ApiView(APIView):
         )
         with acting_as(self.context):
             response = super().dispatch(request, *args, **kwargs)
+        setattr(response, "request_context", self.context)  # noqa: B010
         response["X-Request-Id"] = self.context.request_id
         if isinstance(response, Response):
             response["Cache-Control"] = "no-store"
@@ -129,7 +132,8 @@ class ApiView(APIView):
 
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         super().initial(request, *args, **kwargs)
-        self.context.principal = self.identity.actor
+        if request.auth is not None:
+            self.context.principal = self.identity.actor
         try:
             unquote_to_bytes(request.META.get("QUERY_STRING", "").encode("latin-1")).decode()
         except UnicodeError:

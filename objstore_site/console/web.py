@@ -1,45 +1,108 @@
-"""The console's web server: Django on waitress.
-
-Requests are read whole before a thread takes them up, and answers are sent by nobody's thread: who
-sends or reads slowly keeps no one else from being answered (ADR 0020).
-"""
+"""The console's process: uvicorn on the event loop that also runs the object store (ADR 0020)."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import os
 import signal
-import sys
+import socket
 from importlib import import_module
 
-import waitress
+import uvicorn
+from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from core.config import Config
+from core.errors import ConfigurationError
+from core.io import bridge, descriptors
+from core.observability import metrics
+from core.tls import server_context
 
-# Forms only; Django refuses more than 2.5 MiB of fields itself.
-BODY_BYTES = 3 << 20
+log = logging.getLogger(__name__)
+
 HEAD_BYTES = 64 << 10
 SILENT_S = 30
 CONNECTIONS = 500
+SHUTDOWN_S = 5
+
+
+class Connection(H11Protocol):
+    """Adds time-outs for unfinished request headers and for a response that nobody reads.
+
+    uvicorn's httptools protocol would not limit headers, and drops the body after `Upgrade: h2c`.
+    """
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        self._check_progress(None)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._timer.cancel()
+        super().connection_lost(exc)
+
+    def _check_progress(self, before: object) -> None:
+        is_idle = not self.cycle or self.cycle.response_complete or self.transport.is_closing()
+        state = (self.cycle, self.transport.get_write_buffer_size()) if is_idle else None
+        if is_idle and state == before:
+            self.transport.abort()
+        else:
+            self._timer: asyncio.TimerHandle = self.loop.call_later(
+                SILENT_S, self._check_progress, state
+            )
 
 
 def serve_console(config: Config) -> None:
-    """Serve the console until told to stop; what was begun has five seconds to end."""
-    # While Django loads, exit directly: an import callback could swallow SystemExit.
+    """Serve until SIGTERM or SIGINT; requests in progress then have five seconds to end."""
+    # Django takes a second to load, and an import could swallow SystemExit.
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-    application = import_module("objstore_site.wsgi").application
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    waitress.serve(
-        application,
-        host=config.console.host,
-        port=config.console.port,
-        threads=config.console.threads,
-        max_request_body_size=BODY_BYTES,
-        max_request_header_size=HEAD_BYTES,
-        channel_timeout=SILENT_S,
-        cleanup_interval=SILENT_S // 3,
-        connection_limit=CONNECTIONS,
-        asyncore_use_poll=True,
-        # What proxies say is judged by Django's settings and `peers`.
-        clear_untrusted_proxy_headers=False,
-        ident="objstore",
+    descriptors.allow_many()
+    tls = server_context(config.tls)
+    # By name: models cannot be imported before Django is set up.
+    django = import_module("objstore_site.wsgi").application
+    application = import_module("objstore_site.console.application").Console(django, config)
+    server = uvicorn.Server(
+        uvicorn.Config(
+            application,
+            http=Connection,
+            ws="none",
+            lifespan="off",
+            ssl_context_factory=(lambda *_: tls) if tls else None,
+            h11_max_incomplete_event_size=HEAD_BYTES,
+            limit_concurrency=CONNECTIONS,
+            timeout_keep_alive=SILENT_S,
+            timeout_graceful_shutdown=SHUTDOWN_S,
+            reset_contextvars=True,
+            proxy_headers=False,  # `peers` applies them
+            headers=[("server", "objstore")],
+            log_config=None,
+            access_log=False,
+        )
     )
+    sockets = _listen(config.console.host, config.console.port)
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, server.handle_exit)
+    try:
+        bridge.run(_serve(server, sockets, config))
+    finally:
+        application.close()
+
+
+def _listen(host: str, port: int) -> list[socket.socket]:
+    """A socket for each address of the host; `*` stands for all interfaces."""
+    name = None if host in ("", "*") else host.strip("[]")
+    try:
+        found = socket.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        return [socket.create_server(address, family=family) for family, *_, address in set(found)]
+    except OSError as error:
+        raise ConfigurationError(f"cannot listen on {host}:{port}: {error}") from error
+
+
+async def _serve(server: uvicorn.Server, sockets: list[socket.socket], config: Config) -> None:
+    serving = asyncio.create_task(server.serve(sockets))
+    while not serving.done():
+        await asyncio.wait([serving], timeout=config.metrics.write_every_s)
+        try:
+            metrics.write(config.home / "run" / "metrics", "console")
+        except OSError as error:
+            log.warning("metrics cannot be written", extra={"why": str(error)})
+    serving.result()

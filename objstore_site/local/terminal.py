@@ -43,7 +43,12 @@ class Terminal:
         """Where everything is, the key, what the store survives, and what to try."""
         endpoint, told = credentials["endpoint"], credentials["admin_password"]
         password = f"password {told}" if told else "with the password chosen in the console"
-        console = f"http://{reachable(config.console.host)}:{config.console.port}/admin/"
+        scheme = "https" if config.tls.cert_file else "http"
+        console = (
+            config.console.url
+            or f"{scheme}://{reachable(config.console.host)}:{config.console.port}"
+        )
+        token = credentials.get("api_token") or "..."
         cluster, port = config.cluster, config.nodes.port
         if drives:
             nodes = f"one on port {port}, with {', '.join(map(_short, drives))}"
@@ -63,7 +68,8 @@ class Terminal:
 objstore is ready after {self._seconds()}.
 
   S3         {endpoint}
-  console    {console}    user admin, {password}
+  console    {console}/admin/    user admin, {password}
+  REST API   {console}/api/v1/docs/
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
   nodes      {nodes}
   servers    {servers}
@@ -81,6 +87,7 @@ Try, in another terminal:
   {aws} --endpoint-url {endpoint} s3 mb s3://photos
   echo hello | {aws} --endpoint-url {endpoint} s3 cp - s3://photos/hello.txt
   {aws} --endpoint-url {endpoint} s3 ls s3://photos
+  curl -H 'Authorization: Bearer {token}' {console}/buckets/photos/objects
   {manage} cluster status
 
 Ctrl-C stops everything; the next start continues with the same data.

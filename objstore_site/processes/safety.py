@@ -73,7 +73,8 @@ def connections_needed(config: Config) -> int:
         + ORM_CONNECTIONS
     )
     return (
-        config.s3.workers * per_gateway
+        # The console opens the same object store as a gateway worker.
+        (config.s3.workers + 1) * per_gateway
         + config.console.threads
         + (config.jobs.workers + JOURNAL_WORKERS) * WORKER_CONNECTIONS
         + OTHER_CONNECTIONS

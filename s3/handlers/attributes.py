@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument, InvalidRequest
+from objects.conditions import told_date
 from objects.store import Store
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing
-from s3.request.conditions import told_date
 from s3.request.paging import number
 from s3.request.subject import bucket_of
 from s3.shapes.attributes import (

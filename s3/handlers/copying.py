@@ -21,6 +21,7 @@ from core.hashing import checksums
 from core.names import check_key, is_bucket_name
 from core.ranges import ByteRange
 from objects import authorization
+from objects.conditions import SOURCE_HEADERS, judge_source
 from objects.ingest.draft import Draft
 from objects.metadata.found import Question
 from objects.services import copy
@@ -28,7 +29,6 @@ from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import new_version_header
 from s3.handlers.parts import part_number
-from s3.request.conditions import SOURCE_HEADERS, judge_source
 from s3.request.subject import key_of
 from s3.shapes.copying import copy_object_result, copy_part_result
 from s3.wire import Call, Header, Reply, xml_reply

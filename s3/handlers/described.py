@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from core.ranges import ByteRange
-from s3.request.conditions import told_date
+from objects.conditions import told_date
 from s3.wire import Header, header
 
 if TYPE_CHECKING:

@@ -1,7 +1,7 @@
 """What a request wants to keep with an object: one pass over its headers.
 
 Here: system headers, user metadata, tags, storage class, canned ACL, digests, conditions.
-Not here: their storing (objects), conditions of reads (s3.request.conditions).
+Not here: their storing (objects), conditions of reads (objects.conditions).
 
 Promise: a header that asks for something this store does not do is refused, never ignored.
 Header values are kept as they came, byte for byte (as Latin-1 text), and go back the same way.
@@ -18,13 +18,18 @@ from core.errors import (
     OperationNotImplemented,
 )
 from objects import authorization
+from objects.conditions import parse_http_date
 from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft
 from objects.store import Store
-from objects.validation import check_metadata, check_storage_class, parse_tagging_header
+from objects.validation import (
+    check_metadata,
+    check_storage_class,
+    content_md5,
+    parse_tagging_header,
+)
 from s3.handlers.acl import acl_from_headers
 from s3.handlers.described import SYSTEM_HEADERS
-from s3.request.bodies import checksum_claim, content_md5
-from s3.request.conditions import parse_http_date
+from s3.request.bodies import checksum_claim
 from s3.request.paging import number
 from s3.request.subject import key_of
 from s3.wire import Call

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from core.errors import AccessDenied, MethodNotAllowed, NoSuchKey, NoSuchVersion, StoreError
-from objects import authorization
-from s3.request.conditions import told_date
+from objects.access.absence import absence_error
 from s3.wire import Call
 
 if TYPE_CHECKING:
@@ -17,31 +15,5 @@ def existing(call: Call) -> VersionView:
     """Return the version that was looked up, if it is one with bytes."""
     version: VersionView | None = call.found.version
     if version is None or version.is_marker:
-        raise _missing(call, version)
+        raise absence_error(call.found, call, call.method, call.key)
     return version
-
-
-def _missing(call: Call, version: VersionView | None) -> StoreError:
-    wire_id = call.query.get("versionId")
-    if version is not None and wire_id is not None:
-        return MethodNotAllowed(
-            method=call.method,
-            resource_type="DeleteMarker",
-            headers=(
-                ("x-amz-delete-marker", "true"),
-                ("x-amz-version-id", version.wire_id),
-                ("Last-Modified", told_date(version.last_modified)),
-                ("Allow", "DELETE"),
-            ),
-        )
-    if not authorization.may_learn_absence(call.found, call, call.key):
-        # Who may not list the bucket does not learn which keys are in it.
-        return AccessDenied()
-    if version is not None:
-        return NoSuchKey(
-            key=call.key,
-            headers=(("x-amz-delete-marker", "true"), ("x-amz-version-id", version.wire_id)),
-        )
-    if wire_id is not None:
-        return NoSuchVersion(key=call.key, version_id=wire_id)
-    return NoSuchKey(key=call.key)

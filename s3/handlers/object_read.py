@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 from core import clock
 from core.errors import InvalidPartNumber, InvalidRequest
 from core.ranges import ByteRange, content_range, parse_range
+from objects.conditions import READ_HEADERS, judge_read, still_applies
 from objects.services import durability, read
 from objects.store import Store
 from s3.handlers.described import checksum_headers, described, repeated_by_304
 from s3.handlers.existing import existing
-from s3.request.conditions import READ_HEADERS, judge_read, still_applies
 from s3.request.subject import bucket_of
 from s3.shapes.multipart import part_number
 from s3.wire import Call, Header, Reply, check_value

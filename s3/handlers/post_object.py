@@ -7,6 +7,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from core import request_context
 from core.errors import EntityTooSmall, InvalidArgument, RequestHeaderSectionTooLarge, StoreError
+from core.io.unannounced import announced
 from core.names import check_key
 from core.observability import metrics
 from core.signing.sigv4_claim import ALGORITHM
@@ -19,7 +20,6 @@ from s3.handlers.described import SYSTEM_HEADERS
 from s3.handlers.object_write import put_object
 from s3.request.form import Form
 from s3.request.subject import key_of
-from s3.request.unannounced import announced
 from s3.shapes import xml
 from s3.shapes.tagging import parse_object_tags
 from s3.wire import Call, Reply, header, xml_reply

@@ -6,8 +6,6 @@ object payloads (the verbs check their claims while the bytes stream).
 """
 
 import asyncio
-import base64
-import binascii
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
@@ -15,12 +13,12 @@ from typing import TypeVar
 from core.errors import (
     BadDigest,
     EntityTooLarge,
-    InvalidDigest,
     InvalidRequest,
     MalformedXML,
 )
 from core.hashing import checksums
 from core.io.streams import read_all
+from objects.validation import content_md5
 from s3.shapes import xml
 from s3.wire import Call
 
@@ -35,20 +33,6 @@ class ChecksumClaim:
 
     algorithm: str
     value: str | None
-
-
-def content_md5(headers: Mapping[str, str]) -> bytes | None:
-    """Return the raw digest that Content-MD5 claims."""
-    text = headers.get("content-md5")
-    if text is None:
-        return None
-    try:
-        raw = base64.b64decode(text, validate=True)
-    except (ValueError, binascii.Error):
-        raw = b""
-    if len(raw) != 16:
-        raise InvalidDigest()
-    return raw
 
 
 def checksum_claim(headers: Mapping[str, str]) -> ChecksumClaim | None:

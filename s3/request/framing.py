@@ -19,6 +19,7 @@ from core.errors import (
 )
 from core.hashing import checksums
 from core.io.streams import EMPTY, Body
+from core.io.unannounced import announced
 from core.signing import sigv4
 from objects.validation import check_size
 from s3.request.body import (
@@ -31,7 +32,6 @@ from s3.request.body import (
     unwanted,
 )
 from s3.request.chunked import ChunkedBody, Decoder
-from s3.request.unannounced import announced
 from s3.wire import Call
 
 _STREAMING = {

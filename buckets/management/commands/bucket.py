@@ -1,4 +1,4 @@
-"""`manage.py bucket list|show|set`: what an operator decides about buckets; the rest is S3's."""
+"""`manage.py bucket create|delete|list|show|set`."""
 
 from __future__ import annotations
 
@@ -8,14 +8,23 @@ from django.core.management.base import CommandError
 
 from buckets import control
 from buckets.models import FAST, STRICT, Bucket
+from core.config import config
 from django_common.commands import ACTOR, Answer, NounCommand, Options
+from storage_nodes.policy import policy
 from tenants import accounts
 
 
 class Command(NounCommand):
-    help = "List buckets and set their storage policy."
+    help = "Create, delete and list buckets, and set their storage policy."
 
     def verbs(self) -> None:
+        create = self.verb("create", self.create, "Create a bucket.")
+        create.add_argument("name", metavar="NAME")
+        create.add_argument("--tenant", metavar="NAME", help="Owner (default: the first tenant).")
+        create.add_argument("--storage-policy", metavar="POLICY", help="ec-K-M or rep-N.")
+        create.add_argument("--ack", choices=(FAST, STRICT))
+        delete = self.verb("delete", self.delete, "Delete an empty bucket.")
+        delete.add_argument("name", metavar="NAME")
         listed = self.verb("list", self.list, "List all buckets, or a tenant's.")
         listed.add_argument("--tenant", metavar="NAME")
         self.verb("show", self.show, "Show one bucket.").add_argument("name", metavar="NAME")
@@ -31,6 +40,21 @@ class Command(NounCommand):
             choices=(FAST, STRICT),
             help="Small objects are acknowledged when two copies are durable, or all three.",
         )
+
+    def create(self, options: Options) -> Answer:
+        control.create(
+            accounts.find_tenant(options["tenant"] or config().cluster.tenant).id,
+            options["name"],
+            region=config().s3.region,
+            storage_policy=options["storage_policy"] and policy(options["storage_policy"]).name,
+            ack=options["ack"],
+            actor=ACTOR,
+        )
+        return _line(_find(options["name"]))
+
+    def delete(self, options: Options) -> Answer:
+        control.delete(_find(options["name"]).id, actor=ACTOR)
+        return {"name": options["name"], "deleted": True}
 
     def list(self, options: Options) -> Answer:
         buckets = Bucket.objects.select_related("tenant").order_by("name")

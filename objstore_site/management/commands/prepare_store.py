@@ -27,10 +27,10 @@ from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
 from storage_nodes.cluster import default_policy
 from storage_nodes.policy import policy
-from tenants import accounts
+from tenants import accounts, tokens
 from tenants import credentials as keys
 from tenants.keyring import keyring
-from tenants.models import AccessKey, Tenant
+from tenants.models import AccessKey, Role, Tenant
 
 ACTOR = "make run"
 ADMIN = "admin"
@@ -85,6 +85,7 @@ class Command(BaseCommand):
             "region": current.s3.region,
             "access_key": access_key,
             "secret_key": secret_key,
+            "api_token": _api_token(current, known),
             "admin_user": ADMIN,
             "admin_password": password,
             "admin_password_hash": hashed,
@@ -130,6 +131,17 @@ def _first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
         told = keys.ensure(root, ACTOR, key_id=key_id, secret=secret).access_key
     served = keys.present(root, told)
     return (served.access_key, served.secret_key) if served else ("", "")
+
+
+def _api_token(current: Config, known: dict[str, str]) -> str:
+    """This home's operator token. Once it is revoked, the entry stays empty."""
+    saved = known.get("api_token")
+    if saved == "":
+        return ""
+    if saved and (token := tokens.find(saved)):
+        return saved if tokens.is_valid(token) else ""
+    root = accounts.find_user(current.cluster.tenant)
+    return tokens.issue(root, "credentials.json", role=Role.OPERATOR, actor=ACTOR)[1]
 
 
 def _admin(current: Config, known: dict[str, str]) -> tuple[str, str]:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from core.config import config
-from objstore_site.console.web import BODY_BYTES
+from objstore_site.console.application import BODY_BYTES
 from objstore_site.local.waiting import wait_until
 from tests.support.local_store import free_ports
 from tests.support.repository import REPOSITORY

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import NotModified, PreconditionFailed
-from s3.request.conditions import (
+from objects.conditions import (
     http_date,
     judge_read,
     judge_source,

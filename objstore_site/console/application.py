@@ -1,0 +1,148 @@
+"""The console's ASGI application: Django on a few threads, all network I/O on the event loop.
+
+A thread gets a complete request, or only the headers of an object upload. It never waits for a
+client. The application must run on the loop of `core.io.bridge`, where the object store lives.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from time import monotonic
+from typing import Any, TypeVar
+
+from django.http import HttpResponse, StreamingHttpResponse
+from django.urls import Resolver404, resolve
+
+from core.config import Config
+from core.errors import EntityTooLarge, StoreError
+from core.io.progress import StallWatchdog
+from core.io.streams import read_all
+from core.observability import metrics
+from core.request_context import RequestContext, acting_as
+from objects import blocking
+from objstore_site.console.exchange import SEND_BYTES, Exchange, Message, Receive, Send
+from rest import problems
+from rest.transfers import Download, PendingUpload
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+Response = HttpResponse | StreamingHttpResponse
+
+# Of forms and JSON, which are held in memory.
+BODY_BYTES = 3 << 20
+
+
+class Console:
+    """`django` is Django's WSGI application, whose result is the response object itself."""
+
+    def __init__(self, django: Callable[..., Response], config: Config) -> None:
+        self._django = django
+        self._timeout_s = config.s3.idle_timeout_s
+        self._threads = ThreadPoolExecutor(config.console.threads, "console")
+        self._watchdog = StallWatchdog(config.s3.stall_timeout_s)
+
+    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        began = monotonic()
+        exchange = Exchange(scope, receive, send, self._timeout_s)
+        response = await self._respond(scope, exchange)
+        context: RequestContext | None = getattr(response, "request_context", None)
+        try:
+            if context and isinstance(response, PendingUpload):
+                with acting_as(context):
+                    response = await self._upload(response, exchange)
+            await self._send(response, exchange)
+        except StoreError as error:
+            # The server closes the connection, so the client sees that the body is incomplete.
+            log.warning("Response aborted: %s", error)
+        finally:
+            if context:
+                metrics.rest_requests.add((context.operation, str(response.status_code)))
+                metrics.rest_duration.observe(monotonic() - began, (context.operation,))
+
+    def close(self) -> None:
+        self._threads.shutdown(cancel_futures=True)
+        blocking.close()
+
+    async def _respond(self, scope: Message, exchange: Exchange) -> Response:
+        try:
+            exchange.validate()
+            content = b"" if _streams_body(scope) else await read_all(exchange, BODY_BYTES)
+        except EntityTooLarge:
+            return problems.problem(413, "BodyTooLarge", f"The limit is {BODY_BYTES} bytes.")
+        except StoreError as error:
+            return problems.response_for(error)
+        return await self._in_thread(self._run_django, exchange.environ(content))
+
+    def _run_django(self, environ: dict[str, Any]) -> Response:
+        response = self._django(environ, lambda *_: None)
+        if isinstance(response, Download):
+            response.detach()
+        elif not response.streaming:
+            response.close()
+        return response
+
+    async def _upload(self, pending: PendingUpload, exchange: Exchange) -> HttpResponse:
+        try:
+            with self._watchdog.watch():
+                response = await pending.finish(exchange)
+        except Exception as error:
+            response = problems.response_for(error)
+        response["Content-Length"] = len(response.content)
+        for name, value in pending.items():
+            response.setdefault(name, value)
+        return response
+
+    async def _send(self, response: Response, exchange: Exchange) -> None:
+        if isinstance(response, HttpResponse):
+            await exchange.start(response)
+            await exchange.write(response.content)
+            await exchange.end()
+        elif isinstance(response, Download):
+            try:
+                with self._watchdog.watch():
+                    await _stream(response, response.reading.next, exchange)
+            finally:
+                await response.reading.close()
+        else:
+            pieces = iter(response)
+            try:
+                await _stream(response, lambda: self._in_thread(_gather, pieces), exchange)
+            finally:
+                await self._in_thread(response.close)
+
+    async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+
+
+async def _stream(response: Response, next_piece: Callable[[], Any], exchange: Exchange) -> None:
+    gone = asyncio.create_task(exchange.disconnected())
+    try:
+        await exchange.start(response)
+        while not gone.done() and (piece := await next_piece()):
+            await exchange.write(piece)
+        await exchange.end()
+    finally:
+        gone.cancel()
+
+
+def _gather(pieces: Iterator[bytes]) -> bytearray:
+    gathered = bytearray()
+    for piece in pieces:
+        gathered += piece
+        if len(gathered) >= SEND_BYTES:
+            break
+    return gathered
+
+
+def _streams_body(scope: Message) -> bool:
+    if scope["method"] != "PUT":
+        return False
+    try:
+        view = getattr(resolve(scope["path"]).func, "view_class", None)
+    except Resolver404:
+        return False
+    return getattr(view, "streams_body", False)

@@ -1,0 +1,77 @@
+"""The HTTP headers that describe an object. They have the same names as in S3."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from buckets.configuration.acl import Acl
+from core.errors import InvalidArgument
+from objects.conditions import told_date
+from objects.ingest.draft import Conditions, Draft
+from objects.metadata.found import VersionView
+from objects.validation import content_md5, parse_tagging_header
+
+_METADATA = "x-amz-meta-"
+_STORED = (
+    "content-type",
+    "content-encoding",
+    "content-disposition",
+    "content-language",
+    "cache-control",
+    "expires",
+)
+PUT_OPTIONS = ("if-match", "if-none-match", "x-amz-acl", "x-amz-storage-class", "x-amz-tagging")
+# An uploaded page or script must not run in the console's origin.
+_SANDBOX = {"content-security-policy": "sandbox", "x-content-type-options": "nosniff"}
+
+
+def options_of(headers: Mapping[str, str], supported: Collection[str]) -> dict[str, str]:
+    """The supported headers of a write. Refuses those that it would be wrong to ignore."""
+    for name in sorted(headers.keys() - supported):
+        if name.startswith(("x-amz-", "if-", "content-range")) and not name.startswith(_METADATA):
+            raise InvalidArgument(f"This request does not support the header {name}.", field=name)
+    return {name: headers[name] for name in supported if name in headers}
+
+
+def draft_of(headers: Mapping[str, str]) -> Draft:
+    acl = headers.get("x-amz-acl")
+    return Draft(
+        headers={name: headers[name] for name in _STORED if headers.get(name)},
+        metadata={
+            name.removeprefix(_METADATA): value
+            for name, value in headers.items()
+            if name.startswith(_METADATA)
+        },
+        tags=parse_tagging_header(headers.get("x-amz-tagging", "")),
+        storage_class=headers.get("x-amz-storage-class", "STANDARD"),
+        acl=None if acl is None else Acl.from_canned(acl, of_object=True).dumps(),
+        content_md5=content_md5(headers),
+        conditions=Conditions(
+            if_match=headers.get("if-match"), if_none_match=headers.get("if-none-match")
+        ),
+    )
+
+
+def cache_headers(version: VersionView) -> dict[str, str]:
+    """What a 304 repeats."""
+    return {
+        "etag": f'"{version.etag}"',
+        "last-modified": told_date(version.last_modified),
+        "cache-control": version.headers.get("cache-control", "private, no-cache"),
+        "vary": "Authorization, Cookie, X-Objstore-Tenant",
+    }
+
+
+def describe(version: VersionView) -> dict[str, str]:
+    return {
+        "content-type": "application/octet-stream",
+        **version.headers,
+        **{_METADATA + name: value for name, value in version.metadata.items()},
+        **cache_headers(version),
+        **_SANDBOX,
+        "accept-ranges": "bytes",
+        "content-length": str(version.size),
+        "x-amz-version-id": version.wire_id,
+        "x-amz-storage-class": version.storage_class,
+        "x-amz-tagging-count": str(len(version.tags)),
+    }

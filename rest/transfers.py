@@ -1,0 +1,103 @@
+"""Object bodies. A view authorizes a transfer, and the console's event loop then carries it out.
+
+Under any other WSGI or ASGI server, the request's thread does the transfer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from typing import Any
+
+from django.http import HttpResponse, StreamingHttpResponse
+from rest_framework.request import Request
+
+from core.errors import MissingContentLength
+from core.io import bridge, progress
+from core.io.streams import PIECE, SMALL, Body
+from core.io.unannounced import announced
+from objects import blocking
+from objects.services.read import Reading
+from objects.store import Store
+from rest.views import call
+
+# Set in the WSGI environment by the console's own server: the headers by lower-case name.
+RAW_HEADERS = "objstore.headers"
+
+Consumer = Callable[[Store, Body], Awaitable[HttpResponse]]
+
+
+def headers_of(request: Request) -> dict[str, str]:
+    """The headers by lower-case name, with underscores where the server keeps them."""
+    sent = request.META.get(RAW_HEADERS, request.headers)
+    return {name.lower(): value for name, value in sent.items()}
+
+
+def receive(request: Request, consume: Consumer) -> HttpResponse:
+    """Give the request's body to `consume`. The view must set `streams_body`."""
+    pending = PendingUpload(consume)
+    if RAW_HEADERS in request.META:
+        return pending
+    body = _BlockingBody(request)
+    return call(lambda _: pending.finish(body))
+
+
+class PendingUpload(HttpResponse):
+    """Stands in for the response until the body has been stored."""
+
+    def __init__(self, consume: Consumer) -> None:
+        super().__init__()
+        self._consume = consume
+        self._store = blocking.store()
+
+    async def finish(self, body: Body) -> HttpResponse:
+        config = self._store.config
+        if body.length is None or body.length <= SMALL:
+            body = await announced(
+                body,
+                expected=body.length,
+                limit=config.limits.put_bytes,
+                directory=config.home / "tmp",
+            )
+        return await self._consume(self._store, body)
+
+
+class Download(StreamingHttpResponse):
+    def __init__(self, reading: Reading, **options: Any) -> None:
+        super().__init__(self._pieces(), **options)
+        self.reading = reading
+
+    def detach(self) -> None:
+        """End Django's part of the request. The caller now sends and closes `reading`."""
+        super().close()
+
+    def close(self) -> None:
+        bridge.run(self.reading.close())
+        super().close()
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        # Django's ASGI handler would read a blocking iterator into memory.
+        while piece := await asyncio.to_thread(self._next):
+            yield piece
+
+    def _pieces(self) -> Iterator[bytes]:
+        return iter(self._next, b"")
+
+    def _next(self) -> bytes:
+        return bytes(call(lambda _: self.reading.next()))
+
+
+class _BlockingBody:
+    def __init__(self, request: Request) -> None:
+        declared = str(request.META.get("CONTENT_LENGTH") or 0)
+        if "Transfer-Encoding" in request.headers or not declared.isdecimal():
+            raise MissingContentLength()
+        self._request = request
+        self.length = int(declared)
+        self.trailer: dict[str, str] = {}
+
+    async def read(self) -> bytes:
+        progress.pause()
+        piece = await asyncio.to_thread(self._request.read, PIECE)
+        progress.advance()
+        return piece
