@@ -40,6 +40,7 @@ DOCUMENT_KINDS = (
     "replication",
     "request_payment",
     "tagging",
+    "version_retention",
     "website",
 )
 

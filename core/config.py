@@ -187,6 +187,12 @@ class Jobs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Lifecycle:
+    """Lifecycle rules."""
+    day_s: float = setting("86400", "Length of a day in lifecycle rules. Shorten it only for tests: objects expire sooner. Rules are applied 24 times per day, at most once a second.", kind=text.positive_number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Crypto:
     """Keys outside the database."""
     master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys; created on first start.")
@@ -244,6 +250,7 @@ class Config:
     packing: Packing
     caches: Caches
     jobs: Jobs
+    lifecycle: Lifecycle
     crypto: Crypto
     limits: Limits
     logs: Logs

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from core.config import config
+
 FAMILIES: dict[str, Family] = {}
 
 # No job is put off for longer: it is the longest back-off, and more than any handler asks for. What
@@ -86,6 +88,11 @@ COMPACT = Family(
     does="Compacts mostly unused segments to reclaim space.",
     every_s=60,
     lease_s=60.0,
+)
+LIFECYCLE = Family(
+    name="lifecycle",
+    does="Expires objects, versions, delete markers and uploads by lifecycle rules.",
+    every_s=max(1, round(config().lifecycle.day_s / 24)),
 )
 SWEEP_UPLOADS = Family(
     name="sweep_uploads",

@@ -63,6 +63,8 @@ class JobColumns(models.Model):
 class Job(JobColumns):
     """One piece of owed work that is not finished."""
 
+    rate_per_s = models.FloatField(null=True, blank=True, help_text="Recent progress per second.")
+
     class Meta:
         db_table = "job"
         constraints = [
@@ -85,6 +87,13 @@ class Job(JobColumns):
             ),
             models.Index(fields=["family"], name="job_leased", condition=Q(state=LEASED)),
         ]
+
+    @property
+    def eta_s(self) -> int | None:
+        """Seconds until it is done at its recent rate; None if unknown or stopped."""
+        if self.total is None or not self.rate_per_s or self.state in (PAUSED, FAILED):
+            return None
+        return round(max(0, self.total - self.done) / self.rate_per_s)
 
 
 class JobDone(JobColumns):

@@ -13,7 +13,7 @@ from django_common import statements
 from jobs.catalogue import Family
 from jobs.models import Job, JobDone
 
-_COLUMNS = [field.column for field in Job._meta.concrete_fields]
+_COLUMNS = [field.column for field in Job._meta.concrete_fields if hasattr(JobDone, field.name)]
 _LIST = ", ".join(f'"{column}"' for column in _COLUMNS)
 
 CLAIM = """
@@ -40,6 +40,10 @@ RETURNING state, attempts, cancel_requested,
 SAVE = """
 UPDATE job SET
     attempts = CASE WHEN cursor IS DISTINCT FROM %(cursor)s::jsonb THEN 1 ELSE attempts END,
+    rate_per_s = (
+        SELECT round((0.3 * recent + 0.7 * coalesce(rate_per_s, recent))::numeric, 4)
+          FROM greatest(0, (%(done)s - done)
+                           / greatest(0.01, extract(epoch FROM now() - changed))) recent),
     cursor = %(cursor)s::jsonb, done = %(done)s, total = %(total)s, changed = now(),
     lease_until = clock_timestamp() + make_interval(secs => %(lease_s)s)
 WHERE id = %(id)s AND token = %(token)s AND state IN ('leased', 'paused')

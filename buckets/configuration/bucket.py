@@ -15,10 +15,12 @@ from buckets.configuration.access import (
 )
 from buckets.configuration.acl import PRIVATE, Acl
 from buckets.configuration.document import Document
+from buckets.configuration.lifecycle import LifecycleConfiguration
 from core.errors import (
     AccessControlListNotSupported,
     AccessDenied,
     InvalidBucketAclWithObjectOwnership,
+    OperationNotImplemented,
 )
 from tenants.policy.statements import Policy
 
@@ -79,5 +81,8 @@ class BucketConfiguration:
         elif isinstance(document, BucketPolicy):
             if document.compiled.is_public and self.public_access.block_public_policy:
                 raise AccessDenied("Public policies are blocked by the bucket's BlockPublicPolicy.")
+        elif isinstance(document, LifecycleConfiguration):
+            if any(rule.transitions or rule.noncurrent_transitions for rule in document.rules):
+                raise OperationNotImplemented("Lifecycle transitions are not implemented.")
         elif document == OwnershipControls(ENFORCED) and self.acl.grants_beyond(self._owner):
             raise InvalidBucketAclWithObjectOwnership(bucket_name=self._bucket)

@@ -121,6 +121,8 @@ lookup_batches = Metric("objstore_lookup_batches_total", COUNTER, "Batched looku
 lookup_rows = Metric("objstore_lookup_rows_total", COUNTER, "Lookups in batched queries.")
 segments_sealed = Metric("objstore_segments_sealed_total", COUNTER, "Pack segments sealed, including empty ones.", "why", known=("full", "due", "copies", "stop", "lease"))
 segments_shared = Metric("objstore_segments_shared_total", COUNTER, "Inline erasure-coded segments shared by several uploads.")
+lifecycle_objects = Metric("objstore_lifecycle_objects_total", COUNTER, "Versions and uploads that lifecycle rules acted on.", "action")
+lifecycle_bytes = Metric("objstore_lifecycle_bytes_total", COUNTER, "Size of the versions and uploads that lifecycle rules acted on.", "action")
 md5_batches = Metric("objstore_md5_batches_total", COUNTER, "Multi-buffer MD5 batches computed.")
 md5_loads = Metric("objstore_md5_loads_total", COUNTER, "Buffers hashed in MD5 batches.")
 copies_closed = Metric("objstore_copies_closed_total", COUNTER, "Replicas of open pack segments closed early.", "why", known=("failed", "slow"))

@@ -11,10 +11,12 @@ from typing import Generic
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.bucket import D
 from buckets.configuration.cors import CorsConfiguration
+from buckets.configuration.lifecycle import LifecycleConfiguration
 from core.errors import (
     MalformedPolicy,
     NoSuchBucketPolicy,
     NoSuchCORSConfiguration,
+    NoSuchLifecycleConfiguration,
     NoSuchPublicAccessBlockConfiguration,
     StoreError,
 )
@@ -22,7 +24,7 @@ from objects.services import buckets as bucket_service
 from objects.store import Store
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_of
-from s3.shapes import access, xml
+from s3.shapes import access, lifecycle, xml
 from s3.wire import XML, Call, Header, Reply, xml_reply
 
 
@@ -86,4 +88,10 @@ PUBLIC_ACCESS = Subresource(
     lambda body, _: access.parse_public_access(body),
     access.public_access_result,
     NoSuchPublicAccessBlockConfiguration,
+)
+LIFECYCLE = Subresource(
+    LifecycleConfiguration,
+    lambda body, _: lifecycle.parse_lifecycle(body),
+    lifecycle.lifecycle_result,
+    NoSuchLifecycleConfiguration,
 )

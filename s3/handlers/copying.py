@@ -28,6 +28,7 @@ from objects.services import copy
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import new_version_header
+from s3.handlers.expiration import expiration_header
 from s3.handlers.parts import part_number
 from s3.request.subject import key_of
 from s3.shapes.copying import copy_object_result, copy_part_result
@@ -110,7 +111,9 @@ async def copy_object(call: Call, store: Store) -> Reply:
     )
     return xml_reply(
         document,
-        headers=new_version_header(written.version_id) + _source_version(found),
+        headers=new_version_header(written.version_id)
+        + _source_version(found)
+        + expiration_header(call, version.size, draft.tags, written.last_modified),
     )
 
 

@@ -15,6 +15,7 @@ from objects.services import durability, read
 from objects.store import Store
 from s3.handlers.described import checksum_headers, described, repeated_by_304
 from s3.handlers.existing import existing
+from s3.handlers.expiration import expiration_header
 from s3.request.subject import bucket_of
 from s3.shapes.multipart import part_number
 from s3.wire import Call, Header, Reply, check_value
@@ -76,6 +77,8 @@ def _answer(call: Call, version: VersionView) -> tuple[int, list[Header], ByteRa
     """Return status, headers and the range to send; None is the whole version."""
     headers = described(version, bucket_of(call))
     headers.append((b"x-objstore-durability", durability.of(call.found).encode()))
+    if version.is_latest:
+        headers += expiration_header(call, version.size, version.tags, version.last_modified)
     if not call.query and call.headers.keys().isdisjoint(_SPECIAL):
         return 200, headers, None
     return _special(call, version, headers)

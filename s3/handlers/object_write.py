@@ -6,6 +6,7 @@ from objects.services import delete, write
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import new_version_header, version_header
+from s3.handlers.expiration import expiration_header
 from s3.request.subject import bucket_of, key_of
 from s3.wire import Call, Header, Reply
 
@@ -19,6 +20,7 @@ async def put_object(call: Call, store: Store) -> Reply:
         headers += checksum_echo(written.checksums)
         headers.append((b"x-amz-checksum-type", written.checksums["type"].encode()))
     headers += new_version_header(written.version_id)
+    headers += expiration_header(call, call.body.length or 0, draft.tags, written.last_modified)
     return Reply(200, headers)
 
 

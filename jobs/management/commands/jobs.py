@@ -1,4 +1,4 @@
-"""`manage.py jobs list|show|pause|resume|cancel|retry|families|set`."""
+"""`manage.py jobs list|show|run|pause|resume|cancel|retry|families|set`."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from uuid import UUID
 from django.core.management.base import CommandError
 
 from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
-from jobs import control, queries
+from jobs import control, passes, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, Job, JobDone, JobFamily
+from jobs.progress_bar import wait_with_progress
 
 BY_ID: dict[str, tuple[Callable[[Collection[UUID]], int], str, tuple[str, ...]]] = {
     "pause": (control.pause, "Pause jobs, keeping their progress.", ("ready", "leased")),
@@ -50,6 +51,9 @@ class Command(NounCommand):
                 choices=sorted(FAMILIES),
                 help="All jobs of this type; pause and resume also apply to future jobs.",
             )
+        run = self.verb("run", self.run_pass, "Start a full pass of a job type now.")
+        run.add_argument("family", choices=passes.runnable())
+        run.add_argument("--wait", action="store_true", help="Show its progress until it is done.")
         self.verb("families", self.families, "List the job types and their backlog.")
         setting = self.verb("set", self.set, "Override a job type's interval and throttle.")
         setting.add_argument("family", choices=sorted(FAMILIES))
@@ -77,6 +81,10 @@ class Command(NounCommand):
             # Its other columns are those it had while it ran.
             shown |= {"state": job.outcome, "lease_until": None}
         return shown
+
+    def run_pass(self, options: Options) -> Answer:
+        job = passes.start(options["family"], ACTOR)
+        return _line(wait_with_progress(job) if options["wait"] else job)
 
     def change(self, options: Options) -> Answer:
         verb, family, ids = options["verb"], options["family"], list(options["ids"])
@@ -134,6 +142,8 @@ def _line(job: Job | JobDone) -> dict[str, Any]:
         "state": job.outcome if isinstance(job, JobDone) else job.state,
         "priority": job.priority,
         "progress": job.progress,
+        "rate_per_s": job.rate_per_s if isinstance(job, Job) else None,
+        "eta_s": job.eta_s if isinstance(job, Job) else None,
         "attempts": job.attempts,
         "run_at": job.finished if isinstance(job, JobDone) else job.run_at,
         "last_error": job.last_error,

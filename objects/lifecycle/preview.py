@@ -1,0 +1,66 @@
+"""The dry run: what rules would do to the objects that a bucket holds now."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from uuid import UUID
+
+from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
+from buckets.values import BucketView
+from core import clock
+from django_common import statements
+from objects.lifecycle.actions import plan
+from objects.lifecycle.selection import pages
+
+TIME_LIMIT_S = 10.0
+MAX_OBJECTS = 1_000_000
+SAMPLE_KEYS = 100
+
+
+@dataclass
+class ActionPreview:
+    """One action of one rule, with its first keys."""
+
+    rule: str
+    action: str
+    objects: int = 0
+    bytes: int = 0
+    keys: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Preview:
+    """The totals count a version once. Unless `complete`, all numbers are lower bounds."""
+
+    at: datetime
+    objects: int = 0
+    bytes: int = 0
+    complete: bool = True
+    actions: list[ActionPreview] = field(default_factory=list)
+
+
+def preview(
+    bucket: BucketView,
+    lifecycle: LifecycleConfiguration | None,
+    retention: VersionRetention | None = None,
+    at: datetime | None = None,
+) -> Preview:
+    """What a pass at `at`, by default now, would touch. Changes nothing."""
+    result = Preview(at or statements.one("SELECT clock_timestamp()"))
+    deadline = clock.monotonic() + TIME_LIMIT_S
+    seen: set[UUID] = set()
+    for action in plan(lifecycle, retention, result.at):
+        line = ActionPreview(action.rule.id, action.kind)
+        result.actions.append(line)
+        for due, _ in pages(bucket.id, action):
+            line.objects += len(due)
+            line.bytes += sum(one.size for one in due)
+            line.keys += [one.key for one in due[: SAMPLE_KEYS - len(line.keys)]]
+            result.bytes += sum(one.size for one in due if one.id not in seen)
+            seen.update(one.id for one in due)
+            result.objects = len(seen)
+            if clock.monotonic() > deadline or len(seen) > MAX_OBJECTS:
+                result.complete = False
+                return result
+    return result

@@ -1,0 +1,187 @@
+"""What lifecycle rules expire, and what survives them."""
+
+import json
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from django.db.models import F
+
+from buckets import control
+from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
+from core import clock
+from core.errors import StaleRevision
+from core.names import random_hex
+from objects.lifecycle import selection
+from objects.lifecycle.actions import plan
+from objects.lifecycle.expiry import expire
+from objects.lifecycle.preview import preview
+from objects.models import Upload, Version
+from tests.support.house import House
+from workers.lifecycle import lifecycle
+
+
+class Bucket:
+    def __init__(self, house):
+        self.house, self.name = house, f"b-{random_hex(8)}"
+        self.ask("PUT", "")
+        self.id = self.view.id
+        self.versions = Version.objects.filter(bucket_id=self.id).order_by("key", "rank")
+
+    @property
+    def view(self):
+        return control.get(self.name)
+
+    def ask(self, method, key, size=0, tags=None):
+        answer = self.house.ask(
+            self.house.owner,
+            method,
+            f"/{self.name}/{key}",
+            b"x" * size,
+            tags and {"x-amz-tagging": tags},
+        )
+        assert answer.status < 300, answer.body
+
+    def age(self, days):
+        by = timedelta(days=days)
+        self.versions.update(
+            last_modified=F("last_modified") - by, superseded_at=F("superseded_at") - by
+        )
+        Upload.objects.filter(bucket_id=self.id).update(initiated=F("initiated") - by)
+
+    def apply(self, document):
+        """Run a pass that is restarted after every step; the keys and sizes that are left."""
+        control.configure(self.id, document)
+        cursor = None
+        while (step := next(lifecycle("", cursor, None))).cursor != cursor:
+            cursor = json.loads(json.dumps(step.cursor))
+        control.delete_document(self.id, document.KIND)
+        return [(v.key, "marker" if v.is_marker else v.size) for v in self.versions.all()]
+
+
+@pytest.fixture(scope="module")
+def house(module_database):
+    house = House()
+    yield house
+    house.close()
+
+
+@pytest.fixture
+def bucket(house, monkeypatch):
+    monkeypatch.setattr(selection, "PAGE_ROWS", 2)
+    return Bucket(house)
+
+
+def rules(**rule):
+    return LifecycleConfiguration([LifecycleRule(**rule)])
+
+
+@pytest.mark.parametrize(
+    ("rule", "expired"),
+    [
+        ({}, [1, 2, 3, 4]),
+        ({"enabled": False}, []),
+        ({"prefix": "a_"}, [1, 2]),
+        ({"tags": {"t": "1", "u": "1"}}, [2]),
+        ({"size_greater_than": 1, "size_less_than": 4}, [2, 3]),
+    ],
+)
+def test_a_pass_expires_what_the_dry_run_showed(bucket, rule, expired):
+    bucket.ask("PUT", "a_1", 1, "t=1")
+    bucket.age(3)
+    bucket.ask("PUT", "a_2", 2, "t=1&u=1")
+    bucket.ask("PUT", "ab", 3)
+    bucket.ask("PUT", "b", 4)
+    bucket.versions.filter(key="b").update(storage_class="GLACIER")
+    bucket.age(4)
+    bucket.ask("PUT", "a_new", 5, "t=1&u=1")
+    document = rules(expiration_days=2, **rule)
+
+    shown = preview(bucket.view, document)
+
+    assert (shown.objects, shown.bytes, shown.complete) == (len(expired), sum(expired), True)
+    assert {size for _, size in bucket.apply(document)} == {1, 2, 3, 4, 5} - set(expired)
+
+
+def test_an_object_is_due_at_the_announced_midnight(bucket):
+    bucket.ask("PUT", "key")
+    bucket.versions.update(last_modified=datetime(2020, 1, 15, 10, 30, tzinfo=UTC))
+    midnight = datetime(2020, 1, 19, tzinfo=UTC)
+
+    due = [
+        preview(bucket.view, rules(expiration_days=3), at=midnight - timedelta(seconds=s)).objects
+        for s in (1, 0)
+    ]
+
+    assert due == [0, 1]
+
+
+def test_a_versioned_object_is_hidden_first_and_its_marker_goes_last(bucket):
+    bucket.ask("PUT", "key", 1)
+    control.set_versioning(bucket.id, "Enabled")
+    bucket.age(5)
+    document = rules(expiration_days=2, noncurrent_days=10)
+
+    assert bucket.apply(document) == [("key", "marker"), ("key", 1)]
+    bucket.age(5)
+    assert bucket.apply(document) == [("key", "marker"), ("key", 1)]
+    bucket.age(7)
+    assert bucket.apply(document) == []
+
+
+@pytest.mark.parametrize(
+    ("document", "left"),
+    [
+        (rules(noncurrent_days=2), [6, 5, 4]),
+        (rules(noncurrent_days=2, noncurrent_keep_newer=3), [6, 5, 4, 3]),
+        (VersionRetention(max_versions=2), [6, 5]),
+        (VersionRetention(max_versions=1), [6]),
+        (VersionRetention(max_versions=1, retention_days=2), [6, 5, 4]),
+    ],
+)
+def test_noncurrent_versions_expire_by_age_and_count(bucket, document, left):
+    control.set_versioning(bucket.id, "Enabled")
+    for size in range(1, 7):
+        bucket.ask("PUT", "key", size)
+        bucket.age(4 if size == 4 else 0)
+
+    assert [size for _, size in bucket.apply(document)] == left
+
+
+def test_old_uploads_are_aborted(bucket):
+    for key in ("a/old", "b/old"):
+        bucket.ask("POST", f"{key}?uploads=")
+    bucket.age(4)
+    bucket.ask("POST", "a/new?uploads=")
+
+    bucket.apply(rules(prefix="a/", abort_uploads_days=2))
+
+    assert {upload.key for upload in Upload.objects.filter(bucket_id=bucket.id)} == {
+        "a/new",
+        "b/old",
+    }
+
+
+MEANWHILE = {
+    "nothing": lambda bucket: None,
+    "overwritten": lambda bucket: bucket.ask("PUT", "key", 1, "t=1"),
+    "retagged": lambda bucket: bucket.ask("DELETE", "key?tagging="),
+    "locked": lambda bucket: bucket.versions.update(lock_hold=True),
+    "rule removed": lambda bucket: control.delete_document(bucket.id, "lifecycle"),
+}
+
+
+@pytest.mark.parametrize("change", MEANWHILE)
+def test_an_object_that_changed_after_it_was_selected_survives(bucket, change):
+    bucket.ask("PUT", "key", 1, "t=1")
+    bucket.age(4)
+    document = rules(expiration_days=2, tags={"t": "1"})
+    control.configure(bucket.id, document)
+    view, [action] = bucket.view, plan(document, None, clock.now())
+    selected = [one for due, _ in selection.pages(bucket.id, action) for one in due]
+
+    MEANWHILE[change](bucket)
+    with suppress(StaleRevision):
+        expire(view, action, selected)
+
+    assert bucket.versions.exists() == (change != "nothing")
