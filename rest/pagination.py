@@ -75,3 +75,8 @@ def paginate(
     found = list(rows.order_by(order)[: limit + 1])
     cursor = encode_cursor(str(getattr(found[-2], field))) if len(found) > limit else None
     return Response(page_of(item)({"results": found[:limit], "next_cursor": cursor}).data)
+
+
+def filtered(rows: QuerySet[Any], query: Mapping[str, Any], **lookups: str) -> QuerySet[Any]:
+    """Apply the given parameters; `lookups` maps their names to Django's field lookups."""
+    return rows.filter(**{lookups[name]: query[name] for name in lookups if name in query})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import cached_property
 from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar
 from urllib.parse import unquote_to_bytes
@@ -66,8 +66,8 @@ class HasRole(BasePermission):
 
 
 class ApiView(APIView):
-    authentication_classes = (BearerAuthentication, ConsoleAuthentication)
-    permission_classes = (HasRole,)
+    authentication_classes: Sequence[Any] = (BearerAuthentication, ConsoleAuthentication)
+    permission_classes: Sequence[Any] = (HasRole,)
     parser_classes = (BoundedJsonParser,)
     renderer_classes = (JSONRenderer,)
     content_negotiation_class = AlwaysJson  # type: ignore[assignment]
@@ -144,7 +144,7 @@ class ApiView(APIView):
 
 
 class DataView(ApiView):
-    role = None
+    role: ClassVar[str | None] = None
 
     @cached_property
     def credential(self) -> str:

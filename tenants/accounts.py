@@ -45,7 +45,7 @@ def create_tenant(
     display_name: str | None = None,
 ) -> Created:
     """Create a tenant with its root user and a first key (given, or made up)."""
-    _check_name("tenant", name)
+    check_name("tenant", name)
     if _ACCOUNT_ID.fullmatch(name):
         raise ValidationError(f"{name!r} is not a valid tenant name: it looks like an account id.")
     if email is not None:
@@ -110,7 +110,7 @@ def create_user(
     tenant_name: str, name: str, allow: Sequence[str], actor: str = ""
 ) -> tuple[UserView, Issued]:
     """Create a user who may do what the words of `access.GRANTS` say, with a first key."""
-    _check_name("user", name)
+    check_name("user", name)
     policy = access.grant(allow)
     with transaction.atomic():
         tenant = find_tenant(tenant_name)
@@ -173,8 +173,10 @@ def _account_id() -> str:
             return made
 
 
-def _check_name(of: str, name: str) -> None:
+def check_name(of: str, name: str) -> None:
     if not _NAME.fullmatch(name):
         raise ValidationError(
-            f"{name!r} is not a valid {of} name: use 1-64 letters, digits, . _ @ - or inner spaces."
+            f"{name!r} is not a valid {of} name: use 1-64 letters, digits, "
+            ". _ @ - or inner spaces.",
+            field="name",
         )

@@ -10,13 +10,14 @@ from typing import Any
 import orjson
 from django import forms
 from django.contrib import admin
-from django.db.models import JSONField
+from django.db.models import JSONField, QuerySet
+from django.http import HttpRequest
 
 from core.errors import StoreError
-from django_common.admin_base import KeptAdmin
+from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from django_common.admin_lists import LongList
-from tenants import accounts
-from tenants.models import AccessKey, AccountUser, Audit, Tenant
+from tenants import accounts, tokens
+from tenants.models import AccessKey, AccountUser, ApiToken, Audit, ConsoleAccount, Tenant
 from tenants.policy.parser import validate_user_policy
 
 
@@ -113,3 +114,35 @@ class AuditAdmin(LongList):
     list_filter = ("at",)
     search_fields = ("actor", "subject", "action")
     ordering = ("-at", "-id")
+
+
+@admin.register(ApiToken)
+class ApiTokenAdmin(ReadOnlyAdmin):
+    """Tokens of the REST API. Editing one could raise its role, so they can only be revoked."""
+
+    list_display = ("name", "user", "role", "revoked", "expires_at", "created")
+    list_filter = ("role", "revoked")
+    list_select_related = ("user__tenant",)
+    search_fields = ("name", "user__name", "user__tenant__name")
+    ordering = ("-id",)
+    actions = ("revoke",)
+
+    def has_revoke_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("tenants.change_apitoken")
+
+    @admin.action(description="Revoke", permissions=["revoke"])
+    def revoke(self, request: HttpRequest, chosen: QuerySet[ApiToken]) -> None:
+        for token in chosen:
+            tokens.revoke(token, actor(request))
+        self.message_user(request, "The selected tokens are revoked.")
+
+
+@admin.register(ConsoleAccount)
+class ConsoleAccountAdmin(ReadOnlyAdmin):
+    """Which tenant's user each console log-in acts as."""
+
+    list_display = ("login", "user", "role")
+    list_filter = ("role",)
+    list_select_related = ("login", "user__tenant")
+    search_fields = ("login__username", "user__name", "user__tenant__name")
+    ordering = ("login__username",)

@@ -10,6 +10,7 @@ from django.db import connection
 
 from tenants.access import grant
 from tenants.keyring import Keyring, keyring
+from tenants.models import AccountUser
 from tenants.policy.parser import ARN_PREFIX, compile_policy
 from tenants.policy.statements import Policy
 from tenants.principal import Caller
@@ -67,3 +68,24 @@ def scope_policy(scopes: Sequence[str], buckets: Sequence[str]) -> Policy:
         resources = [f"{ARN_PREFIX}{name}{keys}" for name in buckets for keys in ("", "/*")]
         document["Statement"][0]["Resource"] = resources
     return compile_policy(document, "token_scope")
+
+
+def caller_for(user: AccountUser) -> Caller:
+    """A user with no particular credential, for evaluating policies. It cannot commit."""
+    tenant = user.tenant
+    return Caller(
+        key_id="user:",
+        secret="",
+        enabled=True,
+        expires_at=None,
+        user_id=user.id,
+        user_name=user.name,
+        is_root=user.is_root,
+        policy=compile_policy(user.policy),
+        tenant_id=tenant.id,
+        account_id=tenant.account_id,
+        canonical_id=tenant.canonical_id,
+        display_name=tenant.display_name,
+        suspended=user.suspended or tenant.suspended,
+        tenant_name=tenant.name,
+    )

@@ -1,0 +1,38 @@
+"""How much buckets hold right now."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from uuid import UUID
+
+from django_common import statements
+
+# One statement, so a concurrent fold is counted exactly once.
+_TOTALS = """
+SELECT b.{column}, sum(u.bytes)::bigint, sum(u.objects)::bigint, sum(u.versions)::bigint
+FROM (SELECT bucket_id, bytes, objects, versions FROM usage
+      UNION ALL SELECT bucket_id, bytes, objects, versions FROM usage_delta) u
+JOIN bucket b ON b.id = u.bucket_id
+WHERE b.{column} = ANY (%(ids)s::uuid[]) GROUP BY 1
+"""
+
+
+@dataclass(frozen=True)
+class Totals:
+    bytes: int = 0
+    objects: int = 0
+    versions: int = 0
+
+
+def of_buckets(ids: Iterable[UUID]) -> dict[UUID, Totals]:
+    return _totals("id", list(ids))
+
+
+def of_tenants(ids: Iterable[UUID]) -> dict[UUID, Totals]:
+    return _totals("tenant_id", list(ids))
+
+
+def _totals(column: str, ids: list[UUID]) -> dict[UUID, Totals]:
+    rows = statements.rows(_TOTALS.format(column=column), ids=ids)
+    return dict.fromkeys(ids, Totals()) | {row[0]: Totals(*row[1:]) for row in rows}

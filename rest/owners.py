@@ -1,0 +1,28 @@
+"""How resources name the tenant and the user that they belong to."""
+
+from __future__ import annotations
+
+from rest_framework import serializers
+
+from rest.pagination import PageQuery
+from rest.serializers import Shape
+
+OWNER_LOOKUPS = {"tenant": "user__tenant__name", "user": "user__name"}
+
+
+class TenantQuery(PageQuery):
+    tenant = serializers.CharField(required=False)
+
+
+class OwnerQuery(TenantQuery):
+    user = serializers.CharField(required=False)
+
+
+class Owned(Shape):
+    tenant = serializers.CharField(source="user.tenant.name")
+    user = serializers.CharField(source="user.name")
+
+
+class NewOwned(Shape):
+    tenant = serializers.CharField(required=False, help_text="Default: the caller's.")
+    user = serializers.CharField(required=False, help_text="A name. Default: the caller.")

@@ -1,0 +1,99 @@
+"""S3 access keys."""
+
+from __future__ import annotations
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from django_common.commands import TEN_YEARS_S
+from rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
+from rest.pagination import (
+    filtered,
+    page_of,
+    paginate,
+)
+from rest.router import route
+from rest.serializers import Shape
+from rest.views import ApiView
+from tenants.administration import keys
+from tenants.models import Role
+
+
+class AccessKeySerializer(Owned):
+    access_key = serializers.CharField(source="id")
+    enabled = serializers.BooleanField()
+    expires_at = serializers.DateTimeField(allow_null=True)
+    created = serializers.DateTimeField()
+
+
+class NewKeySerializer(NewOwned):
+    expires_at = serializers.DateTimeField(required=False, allow_null=True)
+
+
+class IssuedKeySerializer(NewKeySerializer):
+    access_key = serializers.CharField()
+    secret_key = serializers.CharField(help_text="Shown only once.")
+
+
+class KeyChangeSerializer(Shape):
+    enabled = serializers.BooleanField()
+
+
+class RotationSerializer(Shape):
+    keep_s = serializers.IntegerField(
+        min_value=0, max_value=TEN_YEARS_S, default=0, help_text="How long the old key stays valid."
+    )
+
+
+@route("access-keys")
+class AccessKeyListView(ApiView):
+    role = Role.TENANT_USER
+
+    @extend_schema(parameters=[OwnerQuery], responses=page_of(AccessKeySerializer))
+    def get(self, request: Request) -> Response:
+        """List access keys, without secrets."""
+        query = self.query(OwnerQuery)
+        rows = filtered(self.identity.keys(), query, **OWNER_LOOKUPS)
+        return paginate(rows, AccessKeySerializer, query)
+
+    @extend_schema(request=NewKeySerializer, responses={201: IssuedKeySerializer})
+    def post(self, request: Request) -> Response:
+        """Create an access key."""
+        given = self.body(NewKeySerializer)
+        issued = keys.create_key(self.identity, given.pop("tenant", self.chosen_tenant), **given)
+        return Response(IssuedKeySerializer(issued).data, status=201)
+
+
+@route("access-keys/<str:access_key>")
+class AccessKeyView(ApiView):
+    role = Role.TENANT_USER
+
+    @extend_schema(responses=AccessKeySerializer)
+    def get(self, request: Request, access_key: str) -> Response:
+        """Describe an access key."""
+        return Response(AccessKeySerializer(self.identity.keys().get(pk=access_key)).data)
+
+    @extend_schema(request=KeyChangeSerializer, responses=AccessKeySerializer)
+    def patch(self, request: Request, access_key: str) -> Response:
+        """Disable an access key. An admin can enable it again."""
+        keys.enable_key(self.identity, access_key, **self.body(KeyChangeSerializer))
+        return self.get(request, access_key)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, access_key: str) -> Response:
+        """Delete an access key."""
+        keys.delete_key(self.identity, access_key)
+        return Response(status=204)
+
+
+@route("access-keys/<str:access_key>/rotate")
+class AccessKeyRotationView(ApiView):
+    role = Role.TENANT_USER
+
+    @extend_schema(request=RotationSerializer, responses={201: IssuedKeySerializer})
+    def post(self, request: Request, access_key: str) -> Response:
+        """Create a replacement key and retire this one."""
+        issued = keys.rotate_key(self.identity, access_key, **self.body(RotationSerializer))
+        return Response(IssuedKeySerializer(issued).data, status=201)

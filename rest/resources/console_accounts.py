@@ -1,0 +1,83 @@
+"""Console log-ins that act as a tenant's user."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
+from rest.pagination import (
+    filtered,
+    page_of,
+    paginate,
+)
+from rest.router import route
+from rest.serializers import Shape, Text
+from rest.views import ApiView
+from tenants.administration import logins
+from tenants.models import Role
+
+
+class ConsoleAccountSerializer(Owned):
+    id = serializers.UUIDField()
+    username = serializers.CharField(source="login.username")
+    role = serializers.ChoiceField(Role.values)
+
+
+class NewConsoleAccountSerializer(NewOwned):
+    user = serializers.CharField(help_text="The name of the user to act as.")
+    username = serializers.CharField(max_length=150)
+    password = Text(max_length=1024)
+    role = serializers.ChoiceField(Role.values, default=Role.TENANT_USER.value)
+
+
+class ConsoleAccountChangeSerializer(Shape):
+    password = Text(required=False, max_length=1024)
+    role = serializers.ChoiceField(Role.values, required=False)
+
+
+@route("console-accounts")
+class ConsoleAccountListView(ApiView):
+    role = Role.TENANT_ADMIN
+
+    @extend_schema(parameters=[OwnerQuery], responses=page_of(ConsoleAccountSerializer))
+    def get(self, request: Request) -> Response:
+        """List console accounts."""
+        query = self.query(OwnerQuery)
+        rows = filtered(self.identity.console_accounts(), query, **OWNER_LOOKUPS)
+        return paginate(rows, ConsoleAccountSerializer, query)
+
+    @extend_schema(request=NewConsoleAccountSerializer, responses={201: ConsoleAccountSerializer})
+    def post(self, request: Request) -> Response:
+        """Create a console account. It has no access to the Django admin."""
+        given = self.body(NewConsoleAccountSerializer)
+        account = logins.create(self.identity, given.pop("tenant", self.chosen_tenant), **given)
+        return Response(ConsoleAccountSerializer(account).data, status=201)
+
+
+@route("console-accounts/<uuid:account_id>")
+class ConsoleAccountView(ApiView):
+    role = Role.TENANT_ADMIN
+
+    @extend_schema(responses=ConsoleAccountSerializer)
+    def get(self, request: Request, account_id: UUID) -> Response:
+        """Describe a console account."""
+        account = self.identity.console_accounts().get(pk=account_id)
+        return Response(ConsoleAccountSerializer(account).data)
+
+    @extend_schema(request=ConsoleAccountChangeSerializer, responses=ConsoleAccountSerializer)
+    def patch(self, request: Request, account_id: UUID) -> Response:
+        """Change the role or the password."""
+        given = self.body(ConsoleAccountChangeSerializer)
+        account = logins.update(self.identity, account_id, **given)
+        return Response(ConsoleAccountSerializer(account).data)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, account_id: UUID) -> Response:
+        """Delete a console account and end its sessions."""
+        logins.delete(self.identity, account_id)
+        return Response(status=204)

@@ -1,0 +1,74 @@
+"""Stored bytes and objects, by bucket and by tenant."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from uuid import UUID
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from buckets.models import Bucket
+from objects.services import usage
+from rest.owners import TenantQuery
+from rest.pagination import (
+    filtered,
+    page_of,
+    paginate,
+)
+from rest.router import route
+from rest.serializers import Shape
+from rest.views import ApiView, DataView
+from tenants.models import Role
+
+
+class UsageSerializer(Shape):
+    bytes = serializers.IntegerField(default=0, help_text="Of all versions, before redundancy.")
+    objects = serializers.IntegerField(default=0, help_text="Keys with a current version.")
+    versions = serializers.IntegerField(default=0, help_text="Including delete markers.")
+
+
+class BucketUsageSerializer(UsageSerializer):
+    id = serializers.UUIDField()
+    bucket = serializers.CharField(source="name")
+    tenant = serializers.CharField(source="tenant.name")
+
+
+@route("usage")
+class UsageListView(ApiView):
+    role = Role.TENANT_ADMIN
+
+    @extend_schema(parameters=[TenantQuery], responses=page_of(BucketUsageSerializer))
+    def get(self, request: Request) -> Response:
+        """The usage of each bucket. Operators see those of all tenants."""
+        query = self.query(TenantQuery)
+        tenants = filtered(self.identity.tenants(), query, tenant="name")
+        rows = Bucket.objects.select_related("tenant").filter(tenant__in=tenants)
+        page = paginate(rows, BucketUsageSerializer, query, "name")
+        listed = {UUID(row["id"]): row for row in page.data["results"]}
+        for bucket_id, totals in usage.of_buckets(listed).items():
+            listed[bucket_id].update(asdict(totals))
+        return page
+
+
+@route("tenants/<str:tenant>/usage")
+class TenantUsageView(ApiView):
+    role = Role.TENANT_ADMIN
+
+    @extend_schema(responses=UsageSerializer)
+    def get(self, request: Request, tenant: str) -> Response:
+        """The total of a tenant's buckets."""
+        tenant_id = self.identity.acting_user(tenant).tenant_id
+        return Response(asdict(usage.of_tenants([tenant_id])[tenant_id]))
+
+
+@route("buckets/<str:bucket>/usage")
+class BucketUsageView(DataView):
+    @extend_schema(responses=UsageSerializer)
+    def get(self, request: Request, bucket: str) -> Response:
+        """The usage of a bucket that the caller may list."""
+        found = self.authorize("s3:ListBucket", bucket).bucket
+        assert found is not None
+        return Response(asdict(usage.of_buckets([found.id])[found.id]))

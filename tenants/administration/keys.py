@@ -1,0 +1,79 @@
+"""Access keys and API tokens. Neither gets a higher role or a longer life than its creator."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+from uuid import UUID
+
+from django.db import transaction
+
+from core import clock
+from tenants import credentials, tokens
+from tenants.models import AccessKey, ApiToken, Role
+from tenants.roles import Identity
+from tenants.values import Issued
+
+
+def create_key(
+    by: Identity, tenant: str | None, user: str | None = None, expires_at: datetime | None = None
+) -> Issued:
+    by.require(Role.TENANT_USER)
+    owner = by.find_user(tenant, user)
+    tokens.check_expiry(expires_at)
+    return credentials.issue_key(owner, by.actor, expires_at=by.limit_expiry(expires_at))
+
+
+@transaction.atomic
+def rotate_key(by: Identity, key_id: str, keep_s: float = 0) -> Issued:
+    issued = credentials.rotate(_key(by, key_id), by.actor, now=clock.now(), keep_s=keep_s)
+    if expires_at := by.limit_expiry(None):
+        AccessKey.objects.filter(pk=issued.access_key).update(expires_at=expires_at)
+    return replace(issued, expires_at=expires_at)
+
+
+def enable_key(by: Identity, key_id: str, enabled: bool) -> None:
+    """Users can disable their keys, but cannot undo what an admin has disabled."""
+    key_id = _key(by, key_id)
+    if enabled:
+        by.require(Role.TENANT_ADMIN)
+    credentials.enable(key_id, by.actor, enabled=enabled)
+
+
+def delete_key(by: Identity, key_id: str) -> None:
+    credentials.delete(_key(by, key_id), by.actor)
+
+
+def create_token(
+    by: Identity,
+    tenant: str | None,
+    *,
+    name: str,
+    scopes: Sequence[str],
+    user: str | None = None,
+    role: str = Role.TENANT_USER,
+    buckets: Sequence[str] = (),
+    expires_at: datetime | None = None,
+) -> tuple[ApiToken, str]:
+    # This demands the scope admin on all buckets, so no new token can have more.
+    by.require(role)
+    return tokens.issue(
+        by.find_user(tenant, user),
+        name,
+        role=role,
+        scopes=scopes,
+        buckets=buckets,
+        expires_at=by.limit_expiry(expires_at),
+        actor=by.actor,
+    )
+
+
+def revoke_token(by: Identity, token_id: UUID) -> None:
+    by.require(Role.TENANT_USER)
+    tokens.revoke(by.tokens().get(pk=token_id), by.actor)
+
+
+def _key(by: Identity, key_id: str) -> str:
+    by.require(Role.TENANT_USER)
+    return by.keys().get(pk=key_id).id

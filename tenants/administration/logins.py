@@ -1,0 +1,92 @@
+"""Console accounts: a user name and password that act as a tenant's user."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django.contrib.auth.models import User
+from django.contrib.auth.password_validation import validate_password
+from django.core.exceptions import ValidationError as InvalidValue
+from django.db import IntegrityError, transaction
+
+from core.errors import (
+    AccessDenied,
+    EntityAlreadyExists,
+    ValidationError,
+)
+from tenants import audit
+from tenants.models import ConsoleAccount, Role
+from tenants.roles import Identity
+
+
+def create(
+    by: Identity,
+    tenant: str | None,
+    *,
+    username: str,
+    password: str,
+    user: str,
+    role: str = Role.TENANT_USER,
+) -> ConsoleAccount:
+    _require_grantable(by, role)
+    linked = by.find_user(tenant, user)
+    login = User(username=User.normalize_username(username))
+    try:
+        login.clean_fields(exclude=["password"])
+    except InvalidValue as error:
+        raise ValidationError(" ".join(error.messages), field="username") from None
+    _set_password(login, password)
+    with transaction.atomic():
+        try:
+            login.save()
+        except IntegrityError:
+            raise EntityAlreadyExists("This user name is taken.", field="username") from None
+        audit.record(by.actor, "console_account.create", str(login), user=str(linked), role=role)
+        return ConsoleAccount.objects.create(login=login, user=linked, role=role)
+
+
+def update(
+    by: Identity, account_id: UUID, *, role: str | None = None, password: str | None = None
+) -> ConsoleAccount:
+    """A new password ends the account's sessions."""
+    account = by.console_accounts().get(pk=account_id)
+    _require_grantable(by, role or account.role)
+    login = account.login
+    if password is not None:
+        if login.is_staff or login.is_superuser:
+            raise AccessDenied("Change the password of a Django admin user in the Django admin.")
+        _set_password(login, password)
+    with transaction.atomic():
+        if password is not None:
+            login.save(update_fields=["password"])
+            audit.record(by.actor, "console_account.password", str(login))
+        if role is not None:
+            account.role = role
+            account.save(update_fields=["role"])
+            audit.record(by.actor, "console_account.change", str(login), role=role)
+    return account
+
+
+@transaction.atomic
+def delete(by: Identity, account_id: UUID) -> None:
+    """A user of the Django admin keeps the log-in and loses only the link."""
+    by.require(Role.TENANT_ADMIN)
+    account = by.console_accounts().get(pk=account_id)
+    login = account.login
+    (account if login.is_staff or login.is_superuser else login).delete()
+    audit.record(by.actor, "console_account.delete", str(login))
+
+
+def _require_grantable(by: Identity, role: str) -> None:
+    by.require(Role.TENANT_ADMIN)
+    by.require(role)
+    if by.limit_expiry(None):
+        raise AccessDenied("Console accounts do not expire, so this needs a token that does not.")
+
+
+def _set_password(login: User, password: str) -> None:
+    try:
+        validate_password(password, login)
+    except InvalidValue as error:
+        raise ValidationError(" ".join(error.messages), field="password") from None
+    login.set_password(password)

@@ -1,0 +1,82 @@
+"""Creating, changing and deleting the users of a tenant."""
+
+from __future__ import annotations
+
+from typing import Any
+from uuid import UUID
+
+from django.db import IntegrityError, transaction
+
+from core.errors import (
+    AccessDenied,
+    EntityAlreadyExists,
+    MalformedPolicyDocument,
+    ValidationError,
+)
+from tenants import accounts, audit
+from tenants.administration import logins
+from tenants.models import AccountUser, Role
+from tenants.policy.parser import validate_user_policy
+from tenants.roles import Identity
+
+
+@transaction.atomic
+def create(by: Identity, tenant: str | None, name: str, policy: Any) -> AccountUser:
+    """A user without any credential."""
+    by.require(Role.TENANT_ADMIN)
+    owner = by.acting_user(tenant).tenant
+    accounts.check_name("user", name)
+    _check_policy(policy)
+    try:
+        user = AccountUser.objects.create(tenant=owner, name=name, policy=policy)
+    except IntegrityError:
+        raise EntityAlreadyExists(f"There is already a user {name!r}.", field="name") from None
+    audit.record(by.actor, "user.create", _subject(user), policy=policy)
+    return user
+
+
+@transaction.atomic
+def update(by: Identity, user_id: UUID, **changes: Any) -> AccountUser:
+    """Set `policy`, `suspended` or both."""
+    assert changes.keys() <= {"policy", "suspended"}
+    user = _changeable(by, user_id)
+    if "policy" in changes:
+        _check_policy(changes["policy"])
+    if AccountUser.objects.filter(pk=user.pk).update(**changes):
+        audit.record(by.actor, "user.change", _subject(user), **changes)
+    user.refresh_from_db()
+    return user
+
+
+@transaction.atomic
+def delete(by: Identity, user_id: UUID) -> None:
+    """Delete a user with its keys, tokens and console accounts."""
+    user = _changeable(by, user_id)
+    for account in user.console_accounts.all():
+        logins.delete(by, account.pk)
+    user.delete()
+    audit.record(by.actor, "user.delete", _subject(user))
+
+
+def _changeable(by: Identity, user_id: UUID) -> AccountUser:
+    by.require(Role.TENANT_ADMIN)
+    user = by.users().select_for_update(of=["self"]).get(pk=user_id)
+    if user.is_root:
+        raise ValidationError("A root user cannot be changed or deleted.")
+    if (
+        user.tokens.filter(revoked=False).exclude(role__in=by.roles).exists()
+        or user.console_accounts.exclude(pk__in=by.console_accounts()).exists()
+    ):
+        raise AccessDenied("Only an operator can change a user who has an operator's credentials.")
+    return user
+
+
+def _check_policy(policy: Any) -> None:
+    try:
+        validate_user_policy(policy)
+    except MalformedPolicyDocument as error:
+        raise MalformedPolicyDocument(error.message, field="policy") from None
+
+
+def _subject(user: AccountUser) -> str:
+    return f"{user.tenant.account_id}/{user.name}"

@@ -1,0 +1,82 @@
+"""S3, REST and explain reach the same decision under generated policies."""
+
+import random
+from collections import Counter
+
+CONDITIONS = [
+    {},
+    {},
+    {},
+    {"StringLike": {"s3:prefix": "a/*"}},
+    {"NumericLessThan": {"s3:max-keys": "10"}},
+    {"Null": {"s3:delimiter": "true"}},
+    {"StringEquals": {"s3:x-amz-acl": "private"}},
+    {"StringNotEquals": {"s3:x-amz-storage-class": "STANDARD_IA"}},
+    {"StringEquals": {"s3:RequestObjectTag/team": "red"}},
+    {"StringEquals": {"s3:ExistingObjectTag/team": "red"}},
+    {"Bool": {"aws:SecureTransport": "false"}},
+    {"Null": {"s3:VersionId": "false"}},
+]
+ACTIONS = ["s3:*", "s3:Get*", "s3:Put*", "s3:ListBucket", "s3:*Object", "s3:*Version*", "s3:*Acl"]
+TAGGED = {"x-amz-tagging": "team=red"}
+OPTIONS = {"x-amz-acl": "private", "x-amz-storage-class": "STANDARD_IA"}
+# The method, the paths below the bucket in REST and in S3, and the headers.
+REQUESTS = [
+    ("GET", "objects?prefix=a%2F&limit=5", "?prefix=a%2F&max-keys=5", {}),
+    ("GET", "objects?delimiter=-&limit=50", "?delimiter=-&max-keys=50", {}),
+    ("GET", "objects/a/kept", "/a/kept", {}),
+    ("GET", "objects/a/kept?versionId=null", "/a/kept?versionId=null", {}),
+    ("HEAD", "objects/a/absent", "/a/absent", {}),
+    ("GET", "object-tags/a/kept", "/a/kept?tagging=", {}),
+    ("GET", "object-acl/a/kept", "/a/kept?acl=", {}),
+    ("PUT", "objects/a/new", "/a/new", TAGGED),
+    ("PUT", "objects/b/new", "/b/new", OPTIONS),
+    ("PUT", "objects/b/new", "/b/new", {"x-amz-acl": "public-read"}),
+    ("DELETE", "objects/a/new", "/a/new", {}),
+    ("DELETE", "objects/b/new?versionId=null", "/b/new?versionId=null", {}),
+    ("GET", "acl", "?acl=", {}),
+    ("GET", "policy", "?policy=", {}),
+    ("DELETE", "cors", "?cors=", {}),
+]
+
+
+def statement(rng, bucket):
+    return {
+        "Effect": rng.choice(["Allow", "Allow", "Allow", "Deny"]),
+        rng.choice(["Action", "Action", "NotAction"]): rng.sample(ACTIONS, 2),
+        "Resource": f"arn:aws:s3:::{bucket}" + rng.choice(["", "*", "*", "/*", "/a/*"]),
+        "Condition": rng.choice(CONDITIONS),
+    }
+
+
+def test_generated_policies(api, other, bucket):
+    rng, allowed, rounds = random.Random(1), Counter(), 30
+    api.put(f"buckets/{bucket}/objects/a/kept", headers=TAGGED, expect=200)
+    operator = api.new_token(role="operator")
+    for _ in range(rounds):
+        user = rng.choice([api, api, other]).new_user(*(statement(rng, bucket) for _ in range(3)))
+        account = user.tenant.account_id
+        names = ["*", account, f"arn:aws:iam::{account}:user/{user.user.name}"]
+        shared = [statement(rng, bucket) | {"Principal": {"AWS": name}} for name in names]
+        api.put(f"buckets/{bucket}/policy", {"Statement": shared}, expect=200)
+        for number, (method, path, target, headers) in enumerate(REQUESTS):
+            rest = user.request(method, f"buckets/{bucket}/{path}", headers=headers).status_code
+            s3 = user.s3(method, f"/{bucket}{target}", headers=headers).status
+            assert rest == s3, (method, path, user.user.policy, shared)
+            allowed[number] += rest != 403
+        asked = {"action": "s3:GetObject", "bucket": bucket, "key": "a/kept"}
+        decision = operator.post("explain", asked | {"tenant": account, "user": user.user.name})
+        assert decision.json()["allowed"] == (user.s3("GET", f"/{bucket}/a/kept").status == 200)
+
+    assert all(0 < count < rounds for count in allowed.values()), allowed
+
+
+def test_a_header_without_effect_satisfies_no_condition(api, bucket):
+    only_private = {"StringEquals": {"s3:x-amz-acl": "private"}}
+    user = api.new_user(
+        {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": only_private}
+    )
+    path = f"buckets/{bucket}/acl"
+
+    user.put(path, {"canned": "private"}, expect=200)
+    user.put(path, {"grants": []}, headers={"x-amz-acl": "private"}, expect=403)
