@@ -109,6 +109,11 @@ INDEXES = Family(
     does="Builds missing database indexes without blocking writes.",
     every_s=3600,
 )
+BATCH = Family(
+    name="batch",
+    does="Deletes, copies, moves or restores the objects below a prefix for a user.",
+    subject="bucket and request",
+)
 PARTITIONS = Family(
     name="partitions",
     does="Creates upcoming daily partitions and drops expired ones.",

@@ -26,6 +26,7 @@ from core.request_context import RequestContext, acting_as
 from objects import authorization, blocking
 from objects.access.request import ClientInfo
 from objects.metadata.found import Found
+from objects.services.requester import Requester
 from objects.store import Store
 from rest import problems
 from rest.authentication import BearerAuthentication, ConsoleAuthentication
@@ -149,6 +150,10 @@ class DataView(ApiView):
     @cached_property
     def credential(self) -> str:
         return self.identity.credential(self.chosen_tenant)
+
+    @cached_property
+    def requester(self) -> Requester:
+        return Requester(self.credential, self.client())
 
     def client(
         self, *, headers: Mapping[str, str] | None = None, query: Mapping[str, str] | None = None

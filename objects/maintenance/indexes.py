@@ -21,10 +21,18 @@ SINCE = "coalesce(superseded_at, last_modified)"
 DAY = f"(({SINCE} AT TIME ZONE 'UTC')::date)"
 # Always true. A query repeats it to make `version_age` eligible.
 BY_AGE = "last_modified > '-infinity'"
+# Current objects. All have an ETag; a query repeats that to make the search indexes eligible.
+SEARCHABLE = "is_latest AND NOT is_marker AND etag <> ''"
+FILE_NAME = "lower(reverse(split_part(reverse(key), '/', 1)))"
+MEDIA_TYPE = """lower(rtrim(split_part(left(headers->>'content-type', 255), ';', 1)) COLLATE "C")"""
 
 INDEXES = {
     "version_age": f"(bucket_id, {STATE}, storage_class, {DAY}, key, rank) WHERE {BY_AGE}",
     "version_foreign": "(bucket_id, key) WHERE owner_id IS NOT NULL",
+    "version_search_name": f"(bucket_id, {FILE_NAME}) WHERE {SEARCHABLE}",
+    "version_search_size": f"(bucket_id, size) WHERE {SEARCHABLE}",
+    "version_search_date": f"(bucket_id, last_modified) WHERE {SEARCHABLE}",
+    "version_search_type": f"(bucket_id, {MEDIA_TYPE}) WHERE {SEARCHABLE}",
 }
 SMALL_TABLE_BYTES = 16 << 20
 

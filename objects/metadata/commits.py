@@ -57,6 +57,7 @@ _TOO_LATE = frozenset({"55P03", "57014"})
 _RIVALS = frozenset({"40P01", "40001"})
 
 _COMMIT = b"SELECT * FROM commit_versions($1, $2, $3, $4, $5, $6, $7)"
+_COMMIT_ALL = b"SELECT * FROM commit_all_versions($1, $2, $3, $4, $5, $6, $7)"
 _COMMIT_IN_STEPS = (
     b"SELECT * FROM commit_versions(%s::jsonb, %s::uuid[], %s::int[], %s::text[], %s::uuid[],"
     b" %s::int[], %s::bool)"
@@ -141,6 +142,22 @@ class Commits:
         if outcome.outcome == "busy":
             outcome = await self._waiting.ask(row, group)
         return outcome
+
+    async def commit_all(self, rows: list[Row], group: UUID | None) -> list[Outcome]:
+        """Commit the rows in one transaction. Unless every outcome is `done`, nothing changed."""
+        if len(rows) <= 1:
+            return [await self.commit(row, group) for row in rows]
+        parameters = _parameters(rows, admits=self._admits, waits=True)
+        try:
+            answer = await self._lanes.call(WAITING, _COMMIT_ALL, parameters)
+        except UnknownOutcome:
+            metrics.commit_unknown.add()
+            raise
+        except psycopg.Error as why:
+            raise _refusal(why) from why
+        metrics.commit_batches.add()
+        metrics.commit_rows.add(by=len(rows))
+        return [Outcome(one) for one in answer]
 
     async def drain(self) -> None:
         await self._batches.drain()

@@ -10,7 +10,8 @@ bytes of the version that was looked up, or fails.
 
 from __future__ import annotations
 
-from contextlib import aclosing
+from collections.abc import AsyncIterator
+from contextlib import aclosing, asynccontextmanager, closing
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
@@ -130,6 +131,47 @@ async def part_copy(
     return Written(
         version_id=None, etag=etag, checksums=checksum, last_modified=outcome.last_modified
     )
+
+
+class PlannedCopy:
+    """A whole-object copy whose `row` the caller commits, possibly together with others.
+
+    Within a bucket the copy keeps the version's storage policy. Shared bytes have no size limit.
+    """
+
+    def __init__(self, source: Found, target: Found, key: str, draft: Draft) -> None:
+        version, bucket = source.version, target.bucket
+        assert version is not None
+        assert bucket is not None
+        assert source.bucket is not None
+        check_object(key, draft)
+        self._source, self._version, self._bucket = source, version, bucket
+        self.shares_bytes = not version.extra.get("encryption") and (
+            source.bucket.id == bucket.id or version.storage_policy == bucket.storage_policy
+        )
+        if not self.shares_bytes and version.size > MAX_COPY_BYTES:
+            raise InvalidRequest("Use a multipart copy for over 5 GiB to another storage policy.")
+        made = described(new_id(), target, key, draft)
+        self.row = Row("put", target, key, made, conditions=draft.conditions.as_json())
+
+    @asynccontextmanager
+    async def staged(self, store: Store) -> AsyncIterator[None]:
+        """Give the row its bytes. Commit it inside the block."""
+        row, version, bucket = self.row, self._version, self._bucket
+        if self.shares_bytes:
+            row.body["extents"], row.shared = await _extents(store, version)
+            for column in ("size", "etag", "checksums", "parts", "storage_policy"):
+                row.body[column] = getattr(version, column)
+            yield
+            return
+        async with aclosing(Copied(store, self._source, 0, version.size)) as body:
+            taken = await store.intake.take(
+                body, Draft(), policy=bucket.storage_policy, ack=bucket.ack, name=row.body["id"]
+            )
+        with closing(taken):
+            row.body.update(size=taken.size, etag=taken.etag, checksums=taken.checksum)
+            row.body["extents"], row.fresh = taken.extents, taken.stored
+            yield
 
 
 class Copied:

@@ -422,6 +422,26 @@ BEGIN
 END
 $$;
 
+-- commit_versions, rolled back unless every row is done. The outcomes are returned either way.
+CREATE OR REPLACE FUNCTION commit_all_versions(
+    batch jsonb, fresh uuid[], epochs integer[], kinds text[], shared uuid[], shared_epochs integer[],
+    wait boolean
+) RETURNS SETOF commit_outcome LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    outcomes commit_outcome[];
+BEGIN
+    BEGIN
+        outcomes := ARRAY(SELECT c FROM commit_versions(batch, fresh, epochs, kinds, shared, shared_epochs, wait) c);
+        IF EXISTS (SELECT FROM unnest(outcomes) o WHERE o.outcome <> 'done') THEN
+            RAISE SQLSTATE 'OB001';
+        END IF;
+    EXCEPTION WHEN SQLSTATE 'OB001' THEN
+        NULL;  -- the block's writes are undone; variables keep their values
+    END;
+    RETURN QUERY SELECT * FROM unnest(outcomes);
+END
+$$;
+
 -- settle: what became of a row whose answer was lost. The locks are waited for, so that a transaction still
 -- under way is over when the ids are looked up; no row means nobody knows (or it was replaced since).
 -- What is found may have been committed here and on no standby yet, its wait cut short: it writes, too, so

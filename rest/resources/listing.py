@@ -9,7 +9,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services import listing
+from objects.services import history, listing
+from rest.fields import Instant
 from rest.pagination import Page, PageQuery, decode_cursor, encode_cursor
 from rest.router import route
 from rest.serializers import Shape, Text
@@ -19,6 +20,7 @@ from rest.views import DataView, call
 class ObjectListQuery(PageQuery):
     prefix = Text(required=False, allow_blank=True, max_length=1024)
     delimiter = Text(required=False, allow_blank=True, max_length=1024)
+    at = Instant(required=False, help_text="List a versioned bucket as it was at this time.")
 
 
 class ListedObjectSerializer(Shape):
@@ -40,7 +42,10 @@ class ObjectListView(DataView):
     def get(self, request: Request, bucket: str) -> Response:
         """List objects in the byte order of their keys."""
         query = self.query(ObjectListQuery)
-        (after,) = decode_cursor(query["cursor"])
+        (after,) = decode_cursor(query.pop("cursor"))
+        if "at" in query:
+            earlier = call(history.list_at, self.requester, bucket, after=after, **query)
+            return Response(_render(earlier))
         named = {name: query[name] for name in ("prefix", "delimiter") if name in query}
         client = self.client(query=named | {"max-keys": str(query["limit"])})
         found = self.authorize("s3:ListBucket", bucket, client=client)

@@ -23,11 +23,12 @@ from objects.access.ownership import effective_acl, foreign_owner
 from objects.conditions import READ_HEADERS, judge_read, still_applies
 from objects.ingest.draft import Conditions
 from objects.metadata.found import Found, VersionView
-from objects.services import delete, read, tagging, write
+from objects.services import delete, history, read, tagging, write
 from objects.store import Store
 from objects.validation import check_object
 from rest import transfers
 from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
+from rest.fields import Instant
 from rest.object_headers import PUT_OPTIONS, cache_headers, describe, draft_of, options_of
 from rest.router import route
 from rest.serializers import Shape, TagsSerializer, Text
@@ -36,6 +37,15 @@ from rest.views import DataView, call
 
 class VersionQuery(Shape):
     versionId = serializers.CharField(required=False)
+
+
+class ReadQuery(VersionQuery):
+    at = Instant(required=False, help_text="Read the version that was current at this time.")
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if "at" in attrs and "versionId" in attrs:
+            raise serializers.ValidationError({"at": "Not allowed together with versionId."})
+        return attrs
 
 
 class StoredObjectSerializer(Shape):
@@ -51,7 +61,7 @@ def _headers(*names: str) -> list[OpenApiParameter]:
     return [OpenApiParameter(name, location="header") for name in sorted(names)]
 
 
-_READ_PARAMETERS: list[Any] = [VersionQuery, *_headers("range", "if-range", *READ_HEADERS)]
+_READ_PARAMETERS: list[Any] = [ReadQuery, *_headers("range", "if-range", *READ_HEADERS)]
 
 
 class _ExistingObjectView(DataView):
@@ -65,7 +75,9 @@ class _ExistingObjectView(DataView):
         tags: Mapping[str, str] | None = None,
     ) -> tuple[Found, VersionView]:
         """Authorize an action on the version that the query selects, which must exist."""
-        query = self.query(VersionQuery)
+        query = self.query(ReadQuery if action == "s3:GetObject" else VersionQuery)
+        if at := query.pop("at", None):
+            query["versionId"] = call(history.version_id_at, self.requester, bucket, key, at)
         version_id = query.get("versionId")
         client = self.client(headers=headers, query=query)
         found = self.authorize(

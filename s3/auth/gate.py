@@ -34,6 +34,7 @@ from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
 from objects.authorization import check_standing
 from objects.metadata.found import Found, Question
+from objects.services.presign import MAX_EXPIRES_S, signing_secret
 from s3.auth import signature_v2
 from s3.auth.judgement import Recheck, judge, may_begin_again
 from s3.request import hoisted
@@ -41,7 +42,6 @@ from s3.request.target import Hosts
 from s3.wire import Call
 from tenants.principal import Caller, is_access_key
 
-MAX_EXPIRES_S = 604_800
 # These commit nothing that could be decided once more.
 _READS = frozenset({"GET", "HEAD"})
 _NOT_TWICE = frozenset(
@@ -290,7 +290,9 @@ class Gate:
 
     def _verify(self, call: Call, claim: Claim, payload_hash: str, caller: Caller | None) -> None:
         """The key exists and made this signature, and may still sign."""
-        if caller is None or not is_access_key(caller.key_id):
+        # Tokens and console users sign nothing but the URLs that the server presigns for them.
+        is_presigned = isinstance(claim, sigv4_claim.Claim) and claim.expires_s is not None
+        if caller is None or not (is_presigned or is_access_key(caller.key_id)):
             raise InvalidAccessKeyId(AWSAccessKeyId=claim.access_key)
         signature: Signature | sigv2.Claim
         if isinstance(claim, sigv2.Claim):
@@ -300,7 +302,7 @@ class Gate:
         else:
             key = sigv4.verify(
                 claim,
-                caller.secret,
+                signing_secret(caller) if is_presigned else caller.secret,
                 method=call.method,
                 raw_path=call.raw_path,
                 raw_query=call.raw_query,

@@ -177,6 +177,12 @@ class LocalStore:
         assert isinstance(found, dict)
         return found
 
+    def wait_for_console(self) -> str:
+        """The console's URL, once it answers. It starts after the gateway."""
+        url = f"http://127.0.0.1:{self._ports[1]}"
+        wait_for(lambda: _status(f"{url}/admin/login/") == 200, "the console", tail=self.log_tail)
+        return url
+
     def log_tail(self) -> str:
         """The end of every log, for a failure's message."""
         parts = []

@@ -1,0 +1,130 @@
+"""Presigned S3 URLs for API tokens and console users.
+
+A URL names the credential that asked for it, so the gateway applies that credential's scope,
+policies and revocation at each use. Its secret derives from the master key and is never shown.
+"""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import lru_cache
+from pathlib import Path
+from urllib.parse import quote, urlencode
+
+from core import clock, crypto
+from core.config import config
+from core.errors import AccessDenied, ConfigurationError, InvalidArgument
+from core.signing.sigv4_client import Signer
+from objects.authorization import authorize
+from objects.metadata import wire
+from objects.metadata.found import Found
+from objects.services.requester import Requester
+from objects.store import Store
+from tenants.principal import SYSTEM, Caller, is_access_key
+
+MAX_EXPIRES_S = 604_800
+ACTIONS = {
+    "GET": "s3:GetObject",
+    "HEAD": "s3:GetObject",
+    "PUT": "s3:PutObject",
+    "DELETE": "s3:DeleteObject",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class PresignedUrl:
+    """`headers` must be sent with the request."""
+
+    url: str
+    method: str
+    expires_at: datetime
+    headers: Mapping[str, str]
+
+
+async def presign(
+    store: Store,
+    who: Requester,
+    method: str,
+    bucket: str,
+    key: str,
+    *,
+    endpoint: str,
+    expires_s: int,
+    version_id: str | None = None,
+    content_type: str | None = None,
+) -> PresignedUrl:
+    """Sign a request that the requester could make now."""
+    action, query, headers = ACTIONS[method], {}, {}
+    if version_id is not None:
+        if method == "PUT":
+            raise InvalidArgument("A PUT cannot name a version.", argument_name="version_id")
+        wire.version_id(version_id)
+        action, query = f"{action}Version", {"versionId": version_id}
+    if content_type is not None:
+        if method != "PUT":
+            raise InvalidArgument("Only a PUT has a content type.", argument_name="content_type")
+        headers = {"content-type": content_type}
+    found = await authorize(
+        store,
+        who.credential,
+        action,
+        bucket,
+        key,
+        version_id=version_id,
+        wants_version=method in ("GET", "HEAD"),
+        client=who.client,
+    )
+    return sign(found, method, key, endpoint, expires_s, query, headers)
+
+
+def sign(
+    found: Found,
+    method: str,
+    key: str,
+    endpoint: str,
+    expires_s: int,
+    query: Mapping[str, str],
+    headers: Mapping[str, str],
+) -> PresignedUrl:
+    """Sign as `found.caller`, for no longer than that credential lasts."""
+    caller, now = found.caller, clock.now().replace(microsecond=0)
+    assert found.bucket is not None
+    if caller is None or caller is SYSTEM:
+        raise AccessDenied("Presigning needs a user's credential.")
+    if not 1 <= expires_s <= MAX_EXPIRES_S:
+        raise InvalidArgument(f"A URL lasts 1 to {MAX_EXPIRES_S} seconds.", argument_name="expires")
+    if caller.expires_at is not None:
+        expires_s = max(1, min(expires_s, int((caller.expires_at - now).total_seconds())))
+    url = f"{endpoint}/{found.bucket.name}/{quote(key)}?{urlencode(query, quote_via=quote)}"
+    signer = Signer(caller.key_id, signing_secret(caller), config().s3.region)
+    signed = signer.presign(method, url, expires_s=expires_s, headers=headers, now=now)
+    return PresignedUrl(signed, method, now + timedelta(seconds=expires_s), headers)
+
+
+def public_endpoint(console_host: str) -> str:
+    """The S3 API's origin. On a wildcard address, the host by which the console was reached."""
+    s3 = config().s3
+    host = console_host if s3.host in ("", "0.0.0.0", "::") else s3.host
+    if ":" in host and not host.startswith("["):
+        host = f"[{host}]"
+    origin = s3.url or f"{'https' if config().tls.cert_file else 'http'}://{host}:{s3.port}"
+    # Clients normalize the Host header, which is signed.
+    origin = origin.lower().rstrip("/")
+    return origin.removesuffix(":443" if origin.startswith("https:") else ":80")
+
+
+def signing_secret(caller: Caller) -> str:
+    if is_access_key(caller.key_id):
+        return caller.secret
+    key = _presigning_key(config().crypto.master_key_file)
+    return hmac.digest(key, caller.key_id.encode(), "sha256").hex()
+
+
+@lru_cache(maxsize=8)
+def _presigning_key(master_key_file: Path) -> bytes:
+    if not master_key_file.exists():
+        raise ConfigurationError(f"The master key {master_key_file} is missing.")
+    return hmac.digest(crypto.key_file(master_key_file), b"presigned-url", "sha256")

@@ -1,0 +1,57 @@
+"""Presigned URLs for the S3 port."""
+
+from __future__ import annotations
+
+from django.http.request import split_domain_port
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from objects.services import (
+    presign,
+)
+from rest.fields import AnyCaseChoice, Key, url_lifetime
+from rest.router import route
+from rest.serializers import Shape, Text
+from rest.views import DataView, call
+
+
+class PresignSerializer(Shape):
+    bucket = serializers.CharField(max_length=63)
+    key = Key()
+    operation = AnyCaseChoice(list(presign.ACTIONS), default="GET")
+    expires = url_lifetime()
+    version_id = serializers.CharField(required=False)
+    content_type = serializers.RegexField(
+        r"^[ -~]+$", max_length=255, required=False, help_text="Restricts a PUT to this type."
+    )
+
+
+class PresignedUrlSerializer(Shape):
+    url = serializers.CharField()
+    method = serializers.CharField()
+    expires_at = serializers.DateTimeField()
+    headers = serializers.DictField(child=Text(), help_text="Send these with the request.")
+
+
+def s3_endpoint(request: Request) -> str:
+    return presign.public_endpoint(split_domain_port(request.get_host())[0])
+
+
+@route("presign", alias=True)
+class PresignView(DataView):
+    @extend_schema(request=PresignSerializer, responses=PresignedUrlSerializer)
+    def post(self, request: Request) -> Response:
+        """Make a URL for one operation on one object. It ends with the caller's own access."""
+        given = self.body(PresignSerializer)
+        method, expires_s = given.pop("operation"), given.pop("expires")
+        signed = call(
+            presign.presign,
+            self.requester,
+            method,
+            endpoint=s3_endpoint(request),
+            expires_s=expires_s,
+            **given,
+        )
+        return Response(PresignedUrlSerializer(signed).data)
