@@ -28,8 +28,8 @@ class JobAdmin(ReadOnlyAdmin):
     """Unfinished jobs. They are changed by actions only: the runner owns the columns."""
 
     list_display = (
-        "family", "subject", "state", "priority", "progress", "attempts", "run_at", "lease_until",
-        "last_error", "changed",
+        "family", "subject", "state", "priority", "progress", "rate_per_s", "eta_s", "attempts",
+        "run_at", "lease_until", "last_error", "changed",
     )  # fmt: skip
     list_display_links = ("family", "subject")
     list_filter = (FamilyFilter, "state", "cancel_requested")

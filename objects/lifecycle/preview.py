@@ -9,6 +9,7 @@ from uuid import UUID
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.values import BucketView
 from core import clock
+from core.errors import InvalidArgument
 from django_common import statements
 from objects.lifecycle.actions import plan
 from objects.lifecycle.selection import pages
@@ -46,7 +47,12 @@ def preview(
     retention: VersionRetention | None = None,
     at: datetime | None = None,
 ) -> Preview:
-    """What a pass at `at`, by default now, would touch. Changes nothing."""
+    """What a pass at `at` (or now) would touch. Without rules or limits: by the saved ones."""
+    if at is not None and not 1970 < at.year < 9000:
+        raise InvalidArgument("The time of a dry run must be between the years 1971 and 8999.")
+    if lifecycle is None and retention is None:
+        lifecycle = bucket.configuration.get(LifecycleConfiguration)
+        retention = bucket.configuration.get(VersionRetention)
     result = Preview(at or statements.one("SELECT clock_timestamp()"))
     deadline = clock.monotonic() + TIME_LIMIT_S
     seen: set[UUID] = set()

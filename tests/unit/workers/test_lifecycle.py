@@ -17,6 +17,7 @@ from objects.lifecycle.actions import plan
 from objects.lifecycle.expiry import expire
 from objects.lifecycle.preview import preview
 from objects.models import Upload, Version
+from tests.support.commands import run_json
 from tests.support.house import House
 from workers.lifecycle import lifecycle
 
@@ -185,3 +186,12 @@ def test_an_object_that_changed_after_it_was_selected_survives(bucket, change):
         expire(view, action, selected)
 
     assert bucket.versions.exists() == (change != "nothing")
+
+
+def test_the_command_looks_ahead_with_the_saved_rules(bucket):
+    bucket.ask("PUT", "key", 7)
+    control.configure(bucket.id, rules(expiration_days=2))
+
+    shown = [run_json("lifecycle", "preview", bucket.name, "--in-days", days) for days in "14"]
+
+    assert [one["bytes"] for one in shown] == [0, 7]
