@@ -11,7 +11,7 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run test test-quick lint types format bench chaos clients conformance lock clean
+.PHONY: help venv venv-dev run test test-quick lint types format bench chaos clients conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -76,6 +76,14 @@ clients: $(VENV)/.installed-clients ## Test real clients, including rclone, rest
 conformance: venv ## Run a public S3 suite against a temporary store: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"]
 	@[ -n "$(SUITE)" ] && [ -n "$(KIT)" ] || { echo "make conformance SUITE=<bare git directory of the suite> KIT=<directory of run_s3tests.sh> [ARGS=\"-g copy -n 2\"]" >&2; exit 2; }
 	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)"
+
+$(VENV)/fuzz/bin/schemathesis: $(STAMP)
+	$(PYTHON) -m venv $(VENV)/fuzz
+	$(VENV)/fuzz/bin/pip install --quiet --disable-pip-version-check schemathesis==4.32.5
+	@touch $@
+
+fuzz: $(VENV)/fuzz/bin/schemathesis ## Run schemathesis against the REST API of a temporary store; ARGS="-n 200" tries more
+	$(PYTHON) -m tests.rest.fuzz $< $(ARGS)
 
 lock: ## Resolve requirements/*.in afresh and pin the result
 	@bash requirements/lock.sh "$$($(FIND_PYTHON))"

@@ -58,7 +58,7 @@ class Schema(AutoSchema):
     def get_tags(self) -> list[str]:
         return [type(self.view).__module__.rpartition(".")[2].replace("_", " ")]
 
-    def get_description(self) -> str:
+    def get_description(self) -> str:  # type: ignore[override]
         role = self.view.role_for(self.method)
         return super().get_description() + (f"\n\nLeast role: `{role}`." if role else "")
 

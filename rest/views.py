@@ -71,7 +71,7 @@ class ApiView(APIView):
     permission_classes: Sequence[Any] = (HasRole,)
     parser_classes = (BoundedJsonParser,)
     renderer_classes = (JSONRenderer,)
-    content_negotiation_class = AlwaysJson  # type: ignore[assignment]
+    content_negotiation_class = AlwaysJson
 
     # The least role that may call the view. None: the view authorizes each action itself.
     role: ClassVar[str | None] = Role.OPERATOR

@@ -7,6 +7,7 @@ import logging
 import os
 import signal
 import socket
+import sys
 from importlib import import_module
 
 import uvicorn
@@ -24,6 +25,8 @@ HEAD_BYTES = 64 << 10
 SILENT_S = 30
 CONNECTIONS = 500
 SHUTDOWN_S = 5
+# How long a busy Django thread can keep the event loop waiting for the GIL.
+_SWITCH_S = 0.0005
 
 
 class Connection(H11Protocol):
@@ -56,6 +59,7 @@ def serve_console(config: Config) -> None:
     # Django takes a second to load, and an import could swallow SystemExit.
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     descriptors.allow_many()
+    sys.setswitchinterval(_SWITCH_S)
     tls = server_context(config.tls)
     # By name: models cannot be imported before Django is set up.
     django = import_module("objstore_site.wsgi").application

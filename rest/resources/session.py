@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from django.contrib import auth
 from django.middleware.csrf import get_token
@@ -36,7 +36,7 @@ class SessionView(ApiView):
 
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         super().initial(request, *args, **kwargs)
-        self.original: Any = request._request
+        self.original = cast(Any, request._request)
         ConsoleAuthentication().enforce_csrf(self.original)
 
     @extend_schema(responses=SessionSerializer)

@@ -26,6 +26,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
+import requests
+
 from benchmarks import processes
 from benchmarks.client import Access
 from benchmarks.home import database_url
@@ -92,6 +94,15 @@ class LocalStore:
                 start_new_session=True,
             )
         self.wait_until_ready()
+
+    def console(self) -> tuple[str, requests.Session]:
+        """The console's URL, once it answers, and a session with the operator's token."""
+        url = f"http://127.0.0.1:{self._ports[1]}"
+        wait_for(lambda: _status(f"{url}/api/v1/me") == 401, "the console", tail=self.log_tail)
+        token = json.loads((self.home / "credentials.json").read_text())["api_token"]
+        session = requests.Session()
+        session.headers["Authorization"] = f"Bearer {token}"
+        return url, session
 
     def has_runner(self) -> bool:
         """Is a runner of ours alive?"""

@@ -55,7 +55,7 @@ def test_what_commands_refuse_is_refused_here(operator: Client) -> None:
     wrong = save(operator, tenant, display_name="a" * 256)
     assert b"A display name must be at most 255 characters" in wrong.content
     wrong = save(operator, user, policy='{"a": 1}')
-    assert b"A policy document has a list of Statements" in wrong.content
+    assert b"Invalid policy" in wrong.content
     save(operator, tenant, email="a@b.c", name="other")
     assert [(one.name, one.email) for one in accounts.tenants()] == [("acme", "a@b.c")]
 

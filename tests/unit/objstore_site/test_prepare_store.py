@@ -17,7 +17,7 @@ from jobs.partitions import BY_DAY
 from objstore_site.local import credentials as told
 from objstore_site.local.home import Home
 from storage_nodes.models import Drive, Node, Zone
-from tenants import accounts, credentials
+from tenants import accounts, credentials, tokens
 from tenants.models import AccessKey
 from tests.support.commands import run
 
@@ -183,3 +183,14 @@ def test_an_admin_who_was_replaced_does_not_return(home: Path) -> None:
 
     assert prepared(home)["admin_password"] == ""
     assert not User.objects.filter(username="admin").exists()
+
+
+def test_an_upgraded_home_gets_an_api_token_that_stays_revoked(home):
+    older = prepared(home)
+    del older["api_token"]
+    told.write(Home(home).credentials, older)
+
+    token = tokens.find(prepared(home)["api_token"])
+    assert (token.role, str(token.user)) == ("operator", "default/root")
+    tokens.revoke(token)
+    assert [prepared(home)["api_token"] for _ in range(2)] == ["", ""]

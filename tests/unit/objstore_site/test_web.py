@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
 import signal
 import socket
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
+import requests
+import uvicorn
+from uvicorn.server import ServerState
 
 from core.config import config
+from objstore_site.console import web
 from objstore_site.console.application import BODY_BYTES
 from objstore_site.local.waiting import wait_until
+from tests.support.certificates import write_certificate
 from tests.support.local_store import free_ports
 from tests.support.repository import REPOSITORY
 
@@ -114,3 +120,34 @@ def catches_sigterm(status: str) -> bool:
     """Does the process have a handler of its own (proc(5))?"""
     caught = status.partition("SigCgt:")[2].split()[0]
     return bool(int(caught, 16) & 1 << signal.SIGTERM - 1)
+
+
+def test_tls_is_served_with_secure_cookies_and_a_renewed_certificate(process_environment, tmp_path):
+    pem = tmp_path / "server.pem"
+    write_certificate(pem)
+    with running(process_environment | {"OBJSTORE_TLS_CERT_FILE": str(pem)}) as console:
+
+        def get():
+            with suppress(requests.ConnectionError):
+                return requests.get(
+                    f"https://localhost:{console.port}/api/v1/session", verify=str(pem)
+                )
+
+        wait_until(get, what="the console", timeout_s=60)
+        write_certificate(pem)
+        assert "Secure" in get().headers["Set-Cookie"]
+        console.process.terminate()
+        assert console.process.wait(15) == 0
+
+
+async def test_a_client_that_never_finishes_its_headers_is_disconnected(monkeypatch):
+    monkeypatch.setattr(web, "SILENT_S", 0.05)
+    settings = uvicorn.Config(lambda scope: None, log_config=None, ws="none")
+    ours, theirs = socket.socketpair()
+    with theirs:
+        theirs.settimeout(10)
+        theirs.sendall(b"GET / HTTP/1.1\r\nhost")
+        await asyncio.get_running_loop().connect_accepted_socket(
+            lambda: web.Connection(settings, ServerState(), {}), ours
+        )
+        assert await asyncio.to_thread(theirs.recv, 1) == b""
