@@ -55,7 +55,7 @@ def lifecycle(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             row = _buckets().filter(name__gt=row.name).first()
         except StaleRevision:
             yield _step(state)
-            row = _buckets().filter(name__gte=row.name).first()
+            row = _buckets().filter(name__gte=state.bucket).first()
     state.total = state.done
     yield _step(state)
 
