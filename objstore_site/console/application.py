@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from tempfile import SpooledTemporaryFile
 from time import monotonic
 from typing import Any, TypeVar
 
@@ -19,7 +20,6 @@ from django.urls import Resolver404, resolve
 from core.config import Config
 from core.errors import EntityTooLarge, StoreError
 from core.io.progress import StallWatchdog
-from core.io.streams import read_all
 from core.observability import metrics
 from core.request_context import RequestContext, acting_as
 from objects import blocking
@@ -32,8 +32,9 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 Response = HttpResponse | StreamingHttpResponse
 
-# Of forms and JSON, which are held in memory.
+# Of forms and JSON, which are read before authentication.
 BODY_BYTES = 3 << 20
+_IN_MEMORY_BYTES = 256 << 10
 
 
 class Console:
@@ -68,14 +69,15 @@ class Console:
         blocking.close()
 
     async def _respond(self, scope: Message, exchange: Exchange) -> Response:
-        try:
-            exchange.validate()
-            content = b"" if _streams_body(scope) else await read_all(exchange, BODY_BYTES)
-        except EntityTooLarge:
-            return problems.problem(413, "BodyTooLarge", f"The limit is {BODY_BYTES} bytes.")
-        except StoreError as error:
-            return problems.response_for(error)
-        return await self._in_thread(self._run_django, exchange.environ(content))
+        with SpooledTemporaryFile(_IN_MEMORY_BYTES) as content:
+            try:
+                exchange.validate()
+                size = 0 if _streams_body(scope) else await exchange.copy_to(content, BODY_BYTES)
+            except EntityTooLarge:
+                return problems.problem(413, "BodyTooLarge", f"The limit is {BODY_BYTES} bytes.")
+            except StoreError as error:
+                return problems.response_for(error)
+            return await self._in_thread(self._run_django, exchange.environ(content, size))
 
     def _run_django(self, environ: dict[str, Any]) -> Response:
         response = self._django(environ, lambda *_: None)

@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable
-from io import BytesIO
-from typing import Any
+from typing import IO, Any
 from urllib.parse import unquote_to_bytes
 
 from django.http.response import HttpResponseBase
 
-from core.errors import IncompleteBody, InvalidRequest, InvalidURI, RequestTimeout
+from core.errors import EntityTooLarge, IncompleteBody, InvalidRequest, InvalidURI, RequestTimeout
 from core.io import progress
 from core.io.streams import PIECE, SMALL
 from rest.transfers import RAW_HEADERS
@@ -48,7 +47,7 @@ class Exchange:
         except UnicodeDecodeError:
             raise InvalidURI("The path is not valid UTF-8.") from None
 
-    def environ(self, content: bytes) -> dict[str, Any]:
+    def environ(self, content: IO[bytes], size_bytes: int) -> dict[str, Any]:
         """The request as WSGI describes it."""
         scope = self._scope
         return {
@@ -60,7 +59,7 @@ class Exchange:
             },
             RAW_HEADERS: self.headers,
             "CONTENT_TYPE": self.headers.get("content-type", ""),
-            "CONTENT_LENGTH": str(len(content)),
+            "CONTENT_LENGTH": str(size_bytes),
             "REQUEST_METHOD": scope["method"],
             "SCRIPT_NAME": "",
             "PATH_INFO": scope["path"].encode().decode("latin-1"),
@@ -70,7 +69,7 @@ class Exchange:
             "SERVER_PORT": str(scope["server"][1]),
             "SERVER_PROTOCOL": f"HTTP/{scope['http_version']}",
             "wsgi.url_scheme": scope["scheme"],
-            "wsgi.input": BytesIO(content),
+            "wsgi.input": content,
             "wsgi.errors": sys.stderr,
         }
 
@@ -89,6 +88,16 @@ class Exchange:
         progress.advance()
         piece, self._unread = self._unread[:PIECE], self._unread[PIECE:]
         return piece
+
+    async def copy_to(self, file: IO[bytes], limit: int) -> int:
+        """Write the whole body, rewind the file and return the size."""
+        size_bytes = 0
+        while (self.length or size_bytes) <= limit:
+            if not (piece := await self.read()):
+                file.seek(0)
+                return size_bytes
+            size_bytes += file.write(piece)
+        raise EntityTooLarge()
 
     async def disconnected(self) -> None:
         """Wait until the client has gone. Call it only after the body was read."""

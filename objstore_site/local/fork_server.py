@@ -43,6 +43,7 @@ LOADED = (
     "workers.dispatcher",
     "objstore_site.console.web",
     "objstore_site.wsgi",
+    "objstore_site.urls",  # Celery loads it too, for Django's system checks
 )
 _MOST_BYTES = 64 << 10
 

@@ -83,6 +83,13 @@ def test_a_bad_upload_is_refused_before_its_body(rest):
             assert int(client.recv(100).split()[1]) == status
 
 
+def test_a_large_json_body_is_read_in_chunks(rest):
+    pieces = [b'{"tags":', b" " * (2 << 20), b'{"a": "b"}}']
+    saved = rest.session.put(rest.url.replace("/objects", "/tags"), data=iter(pieces))
+
+    assert saved.json() == {"tags": {"a": "b"}}
+
+
 def test_revoking_a_token_stops_its_upload(rest):
     tokens = f"{rest.console}/api/v1/tokens"
     made = rest.session.post(tokens, json={"name": "upload", "scopes": ["write"]}).json()
