@@ -34,7 +34,7 @@ from core.errors import (
     TooManyBuckets,
 )
 from core.names import check_bucket_name
-from storage_nodes.cluster import default_policy
+from storage_nodes.cluster import default_policy, groups
 from storage_nodes.policy import policy
 from tenants import audit
 
@@ -55,6 +55,8 @@ def create(
     `BucketAlreadyOwnedByYou` when something does, `BucketAlreadyExists` when another has the name.
     """
     check_bucket_name(name)
+    if storage_policy:
+        groups.existing(policy(storage_policy).group)
     settings = {
         "region": region,
         "storage_policy": storage_policy or default_policy.current(),
@@ -122,6 +124,8 @@ def set_durability(
 
     `InvalidArgument` when there can be no such policy.
     """
+    if storage_policy:
+        groups.existing(policy(storage_policy).group)
     settings = {"storage_policy": storage_policy and policy(storage_policy).name, "ack": ack}
     changed = {name: value for name, value in settings.items() if value}
     with locked(bucket_id) as bucket:

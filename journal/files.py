@@ -18,7 +18,7 @@ from uuid import UUID
 from core.errors import QuorumNotMet, ShardCorrupt, ShardMissing, StoreError
 from core.wording import counted
 from journal.format import Decoder
-from storage_nodes.cluster.placement import Candidate, place
+from storage_nodes.cluster.placement import Candidate, place_stably
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.policy import policy
 from storage_nodes.stores.base import Buffer, ShardFile, ShardStore
@@ -58,8 +58,8 @@ def drives_for(
     only the loss of these would. The `silent` take the places for which there are no others: until
     the cluster gives them up, they count among the drives of which ENOUGH must take a file.
     """
-    chosen = place(writable, COPIES, cluster)
-    return chosen + place(silent, COPIES, cluster)[: COPIES.width - len(chosen)]
+    chosen = place_stably(writable, COPIES, cluster)
+    return chosen + place_stably(silent, COPIES, cluster)[: COPIES.width - len(chosen)]
 
 
 class Writing:

@@ -7,10 +7,11 @@ weight here. Everything else is observed.
 from django import forms
 from django.contrib import admin
 
+from core.errors import InvalidArgument
 from django_common.admin_base import KeptAdmin, ReadOnlyAdmin
 from django_common.admin_lists import KnownValues, LongList
 from storage_nodes.models import MOST_WEIGHT, DefaultPolicy, Drive, Node, Zone
-from storage_nodes.policy import OFFERED
+from storage_nodes.policy import OFFERED, group_name
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentShard
 
 
@@ -46,16 +47,33 @@ class NodeAdmin(KeptAdmin):
 
 class _DriveForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is not generic
     weight = forms.FloatField(min_value=0, max_value=MOST_WEIGHT)
+    group = forms.CharField(required=False)
+
+    def clean_group(self) -> str:
+        try:
+            return group_name(self.cleaned_data["group"] or self.instance.group)
+        except InvalidArgument as error:
+            raise forms.ValidationError(error.message) from None
 
 
 @admin.register(Drive)
 class DriveAdmin(KeptAdmin):
-    """Drives; weight is what an operator decides."""
+    """Drives; group and weight are what an operator decides."""
 
     form = _DriveForm
 
-    list_display = ("id", "node", "path", "state", "weight", "size_bytes", "free_bytes", "reason")
-    list_filter = ("state", "node__zone", "node")
+    list_display = (
+        "id",
+        "node",
+        "path",
+        "state",
+        "group",
+        "weight",
+        "size_bytes",
+        "free_bytes",
+        "reason",
+    )
+    list_filter = ("state", "group", "node__zone", "node")
     list_select_related = ("node",)
     search_fields = ("path", "uuid", "node__name", "reason")
     readonly_fields = (

@@ -84,6 +84,11 @@ class Drive(models.Model):
     node = models.ForeignKey(Node, on_delete=models.PROTECT)
     path = models.TextField()
     weight = models.FloatField(db_default=1.0)
+    group = models.TextField(
+        db_column="group_name",
+        db_default="default",
+        help_text="Holds the data of storage policies that end in @GROUP",
+    )
     state = models.TextField(choices=State.choices, db_default="active")
     draining = models.BooleanField(
         db_default=False, help_text="Being drained; stays set while the drive is gone or fenced"

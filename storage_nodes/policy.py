@@ -5,7 +5,7 @@ itself (coding). Pure. Ask a policy for its numbers, never for its kind.
 """
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Literal
 
@@ -26,6 +26,9 @@ LARGEST_PACKED = 16 << 20
 # What a pack segment holds beside the payload of its only record, at most.
 MOST_BESIDE_PAYLOAD = 64 << 10
 
+DEFAULT_GROUP = "default"
+
+_GROUP = re.compile(r"[a-z0-9][a-z0-9_-]{0,31}", re.ASCII)
 _CODED = re.compile(r"ec-([1-9][0-9]?)-([1-9][0-9]?)", re.ASCII)
 _REPLICATED = re.compile(r"rep-([1-9][0-9]?)(?:-([1-9][0-9]?)-([1-9][0-9]?))?", re.ASCII)
 
@@ -41,6 +44,7 @@ class StoragePolicy:
     write_quorum: int  # shards that must be durable before a segment in `layout` is acknowledged
     copies: int  # drives a pack segment is appended to
     copies_fast: int  # of which so many must be durable before a write is acknowledged
+    group: str = DEFAULT_GROUP  # only drives of this group hold its shards
 
     @property
     def parity(self) -> int:
@@ -60,12 +64,32 @@ class StoragePolicy:
         """The replicated policy a segment lives under until it is coded; itself if it never is."""
         if self.layout == "replicated":
             return self
-        return _replicated(self.name, self.copies, self.copies_fast)
+        return replace(_replicated(self.name, self.copies, self.copies_fast), group=self.group)
+
+    def in_group(self, group: str) -> "StoragePolicy":
+        """The same code or replication on another group of drives."""
+        return policy(f"{self.name.partition('@')[0]}@{group}")
+
+
+def group_name(text: str) -> str:
+    """The normalized name of a drive group; InvalidArgument if it cannot be one."""
+    name = text.strip().lower()
+    if not _GROUP.fullmatch(name):
+        raise InvalidArgument(
+            "A drive group's name has 1 to 32 letters, digits, hyphens or underscores,"
+            " and starts with a letter or digit."
+        )
+    return name
 
 
 @lru_cache(maxsize=256)
 def policy(name: str) -> StoragePolicy:
-    """The policy called `name`; InvalidArgument says what is wrong with it."""
+    """The policy called `name`, as in `ec-6-3` or `rep-3@cold`; else InvalidArgument."""
+    scheme, separator, group = name.partition("@")
+    if separator:
+        group = group_name(group)
+        name = scheme if group == DEFAULT_GROUP else f"{scheme}@{group}"
+        return replace(policy(scheme), name=name, group=group)
     if match := _CODED.fullmatch(name):
         return _coded(name, int(match[1]), int(match[2]))
     if match := _REPLICATED.fullmatch(name):

@@ -23,6 +23,7 @@ from core.names import new_id
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.fleet import Avoided, Fleet
 from storage_nodes.cluster.inventory import Inventory
+from storage_nodes.cluster.placement import in_group
 from storage_nodes.located import Located, Stored
 from storage_nodes.policy import Ack, policy
 from storage_nodes.read.damage import Damage
@@ -120,14 +121,14 @@ class Segments:
         if self._inventory is None:
             return False
         copies = policy(policy_name).acknowledged_copies(_ack(ack))
-        drives = self._inventory.drives.values()
+        drives = in_group(self._inventory.drives.values(), policy(policy_name))
         return is_full(drives, copies, self._segment_size, self._avoided.full())
 
-    async def count_reachable(self, enough: int) -> int:
+    async def count_reachable(self, enough: int, group: str) -> int:
         """How many writable drives answer this process now; stops counting at `enough`."""
         if self._inventory is None:
-            return min(enough, len(self.fleet.healthy()))
-        return await self._inventory.count_reachable(enough)
+            return min(enough, sum(drive.group == group for drive in self.fleet.healthy()))
+        return await self._inventory.count_reachable(enough, group)
 
     def refused(self, segment_id: UUID) -> None:
         """A commit of appended bytes was refused: append no more to this segment."""

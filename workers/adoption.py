@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 
 from core.config import config
 from core.errors import StoreError
+from storage_nodes.cluster.placement import in_group
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild, retired
@@ -107,7 +108,7 @@ class _Zones:
 
 
 def _zones(row: SegmentRow, here: Storage, *, except_for: Collection[int] = ()) -> _Zones:
-    zones = {drive.id: drive.zone for drive in here.writable()}
+    zones = {drive.id: drive.zone for drive in in_group(here.writable(), row.rules)}
     drives = [drive for index, drive in enumerate(row.drives) if index not in except_for]
     return _Zones(
         of=zones,

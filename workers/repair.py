@@ -191,9 +191,12 @@ def _targets(row: SegmentRow, broken: Collection[int], here: Storage) -> dict[in
     candidates = here.writable()
     # A broken shard's own drive is passed over, but takes no place in its zone.
     lost = {row.drives[index] for index in broken}
-    others = [drive for drive in candidates if drive.id not in lost]
     kept = set(row.drives) - lost
-    fresh = iter(placement.replace(others, row.rules, row.id, keep=kept, count=len(others)))
+    others = [drive for drive in candidates if drive.id not in row.drives]
+    # Full and draining drives still count towards their zones.
+    others += [drive for drive in here.drives.values() if drive.id in kept]
+    count = len(broken) + len(row.drives)
+    fresh = iter(placement.replace(others, row.rules, row.id, keep=kept, count=count))
     takes_writes = {drive.id for drive in candidates}
     targets = {}
     for index in sorted(broken):

@@ -47,6 +47,10 @@ class Storage(Protocol):
     def stores(self) -> Mapping[int, ShardStore]:
         """Every drive that can be asked."""
 
+    @property
+    def drives(self) -> Mapping[int, Candidate]:
+        """Every drive that has not been removed, whatever its state."""
+
     def refresh(self) -> None:
         """Look at the cluster anew."""
 
@@ -83,6 +87,10 @@ class ClusterStorage:
         patience_s = current.jobs.drive_timeout_s
         opening = Inventory.open(lanes, current, patience_s=patience_s, every_s=LOOK_EVERY_S)
         self._inventory = bridge.run(opening)
+
+    @property
+    def drives(self) -> Mapping[int, Candidate]:
+        return self._inventory.drives
 
     def refresh(self) -> None:
         self.stores = bridge.run(self._look())

@@ -38,7 +38,7 @@ class NewBucketSerializer(Shape):
     ownership = serializers.ChoiceField(OWNERSHIPS, required=False)
     tags = serializers.DictField(child=Text(allow_blank=True), required=False)
     storage_policy = serializers.CharField(
-        required=False, max_length=16, help_text="For operators."
+        required=False, max_length=48, help_text="For operators."
     )
     ack = serializers.ChoiceField([FAST, STRICT], required=False, help_text="For operators.")
 

@@ -49,6 +49,7 @@ class DriveSerializer(serializers.ModelSerializer[Drive]):
             "path",
             "state",
             "reason",
+            "group",
             "weight",
             "size_bytes",
             "free_bytes",
@@ -60,11 +61,13 @@ class DriveSerializer(serializers.ModelSerializer[Drive]):
 
 class DriveQuery(PageQuery):
     node = serializers.CharField(required=False)
+    group = serializers.CharField(required=False)
     state = serializers.ChoiceField(Drive.State.values, required=False)
 
 
 class DriveChangeSerializer(Shape):
-    weight = serializers.FloatField(min_value=0, max_value=MOST_WEIGHT)
+    weight = serializers.FloatField(min_value=0, max_value=MOST_WEIGHT, required=False)
+    group = serializers.CharField(required=False)
 
 
 class RemovalQuery(Shape):
@@ -101,7 +104,7 @@ class DriveListView(ApiView):
     def get(self, request: Request) -> Response:
         """List drives."""
         query = self.query(DriveQuery)
-        rows = filtered(_DRIVES, query, node="node__name", state="state")
+        rows = filtered(_DRIVES, query, node="node__name", state="state", group="group")
         return paginate(rows, DriveSerializer, query)
 
 
@@ -114,9 +117,12 @@ class DriveView(ApiView):
 
     @extend_schema(request=DriveChangeSerializer, responses=DriveSerializer)
     def patch(self, request: Request, drive_id: int) -> Response:
-        """Set the drive's share of new data."""
-        weight = self.body(DriveChangeSerializer)["weight"]
-        drives.set_weight(_DRIVES.get(pk=drive_id), weight, actor=self.identity.actor)
+        """Set the drive's weight or group."""
+        given, drive = self.body(DriveChangeSerializer), _DRIVES.get(pk=drive_id)
+        if "group" in given:
+            drives.set_group(drive, given["group"], actor=self.identity.actor)
+        if "weight" in given:
+            drives.set_weight(drive, given["weight"], actor=self.identity.actor)
         return self.get(request, drive_id)
 
     @extend_schema(parameters=[RemovalQuery], responses={204: None})

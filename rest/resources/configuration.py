@@ -70,7 +70,9 @@ class OwnershipSerializer(Shape):
 
 
 class StorageSerializer(Shape):
-    storage_policy = serializers.CharField(max_length=16, help_text="`ec-K-M` or `rep-N`.")
+    storage_policy = serializers.CharField(
+        max_length=48, help_text="`ec-K-M` or `rep-N`, optionally with `@GROUP`."
+    )
     ack = serializers.ChoiceField([FAST, STRICT], required=False)
 
 

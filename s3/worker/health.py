@@ -61,16 +61,17 @@ class Readiness:
         """What keeps this process from the database, the secrets or enough drives; or nothing."""
         try:
             async with asyncio.timeout(self._answer_within_s):
-                drives = await count_active(self._store.lanes)
+                default = policy(await self._store.ask(default_policy.current))
+                drives = await count_active(self._store.lanes, default.group)
                 await self._store.ask(keyring().verify)
-                needed = policy(await self._store.ask(default_policy.current)).copies_fast
+                needed = default.copies_fast
         except ConfigurationError:
             return "the master key is missing or wrong"
         except (StoreError, psycopg.Error, TimeoutError):
             return "the database is unreachable"
         if drives < needed:
             return f"{counted(drives, 'drive')} active, {needed} needed"
-        reachable = await self._store.segments.count_reachable(needed)
+        reachable = await self._store.segments.count_reachable(needed, default.group)
         if reachable < needed:
             return f"{counted(reachable, 'drive')} reachable from this gateway, {needed} needed"
         return ""

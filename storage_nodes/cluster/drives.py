@@ -10,6 +10,7 @@ from core.wording import counted
 from storage_nodes.cluster import redundancy
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node.keyfile import load
+from storage_nodes.policy import group_name
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from tenants import audit
 
@@ -21,6 +22,14 @@ def set_weight(drive: Drive, weight: float, *, actor: str) -> None:
     with transaction.atomic():
         Drive.objects.filter(pk=drive.pk).update(weight=weight)
         audit.record(actor, "drive.weight", str(drive.pk), weight=weight)
+
+
+def set_group(drive: Drive, group: str, *, actor: str) -> None:
+    """Put the drive into another group. Rebalancing moves its data back to the old one."""
+    group = group_name(group)
+    with transaction.atomic():
+        Drive.objects.filter(pk=drive.pk).update(group=group)
+        audit.record(actor, "drive.group", str(drive.pk), group=group, was=drive.group)
 
 
 def clear_fence(drive: Drive, *, actor: str) -> None:

@@ -22,6 +22,7 @@ from core.errors import DriveGone, StoreError
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey, load
+from storage_nodes.policy import DEFAULT_GROUP
 from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from storage_nodes.stores.local import LocalShardStore
@@ -33,12 +34,12 @@ _PROBE_S = 3.0
 
 DRIVES = """
     SELECT d.id, d.uuid, d.state, d.weight, d.size_bytes, d.free_bytes, d.device,
-           n.id, n.zone_id, n.address, n.socket, n.host, n.state
+           n.id, n.zone_id, n.address, n.socket, n.host, n.state, d.group_name
       FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state <> 'removed' ORDER BY d.id
 """
 TAKERS = """
     SELECT count(*) FROM drive d JOIN node n ON n.id = d.node_id
-     WHERE d.state = 'active' AND n.state = 'up'
+     WHERE d.state = 'active' AND n.state = 'up' AND d.group_name = %s
 """
 
 
@@ -59,6 +60,7 @@ class DriveView:
     socket: str | None
     host: str
     node_state: str
+    group: str
 
     @property
     def disk(self) -> tuple[str, int]:
@@ -75,9 +77,9 @@ class DriveView:
         )
 
 
-async def count_active(lanes: Lanes) -> int:
-    """How many drives take shards."""
-    rows = await lanes.fetch(MISC, TAKERS)
+async def count_active(lanes: Lanes, group: str = DEFAULT_GROUP) -> int:
+    """How many drives of the group take shards."""
+    rows = await lanes.fetch(MISC, TAKERS, (group,))
     count: int = rows[0][0]
     return count
 
@@ -143,12 +145,14 @@ class Inventory:
         await self._routes.forget_all_but(self.drives)
         await self._routes.probe(self.drives)
 
-    async def count_reachable(self, enough: int) -> int:
+    async def count_reachable(self, enough: int, group: str = DEFAULT_GROUP) -> int:
         """How many writable drives answer this process now; stops counting at `enough`."""
         # All at once, so that a hung drive hides no others; a few per node are sufficient.
         per_node: Counter[UUID] = Counter()
         probes = set()
         for view in self.taking_writes():
+            if view.group != group:
+                continue
             per_node[view.node] += 1
             if per_node[view.node] <= enough + 1:
                 probes.add(self._probe(view.id))

@@ -5,17 +5,18 @@ scaled by its weight (a drive is as many virtual nodes as its weight says, witho
 and the segment lives on the drives that drew best. So a drive holds segments in proportion to its
 weight, a new drive takes only what it now wins, and a drive that leaves moves only what it held.
 
-Two shards of a segment never lie on one drive: a rule. At most `policy.zone_cap`
-shards in a zone: a preference, given up one shard at a time when the zones are too few.
+Only drives of the policy's group are used, and two shards of a segment never share a drive. A zone
+gets more than `policy.zone_cap` shards only when there are too few zones. Within that limit, shards
+are spread evenly over nodes.
 
 Here: pure arithmetic. Not here: which drives are healthy (the caller gives those), moving bytes.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from hashlib import blake2b
 from math import log
-from typing import Protocol
+from typing import Protocol, TypeVar
 from uuid import UUID
 
 from storage_nodes.policy import StoragePolicy
@@ -31,12 +32,48 @@ class Candidate(Protocol):
     def zone(self) -> object: ...
 
     @property
+    def node(self) -> object: ...
+
+    @property
+    def group(self) -> str: ...
+
+    @property
     def weight(self) -> float: ...
+
+    @property
+    def size_bytes(self) -> int: ...
+
+    @property
+    def free_bytes(self) -> int: ...
+
+
+Drive = TypeVar("Drive", bound=Candidate)
+
+
+def in_group(drives: Iterable[Drive], policy: StoragePolicy) -> list[Drive]:
+    """The drives that may hold data of this policy."""
+    return [drive for drive in drives if drive.group == policy.group]
+
+
+def weighted_capacity(drive: Candidate) -> float:
+    """What the drive's share of its group's data should be proportional to."""
+    return drive.weight * max(drive.size_bytes, 1)
+
+
+def free_fraction(drive: Candidate) -> float:
+    """The part of the drive that is free; never quite zero."""
+    return min(1.0, max(drive.free_bytes, 1) / max(drive.size_bytes, 1))
 
 
 def place(drives: Iterable[Candidate], policy: StoragePolicy, segment_id: UUID) -> list[int]:
     """Drive ids for the shards 0..width-1 of a segment; fewer when there are too few drives."""
-    return _choose(_ranked(drives, segment_id), policy.width, policy.zone_cap, Counter())
+    return replace(drives, policy, segment_id, keep=(), count=policy.width)
+
+
+def place_stably(drives: Iterable[Candidate], policy: StoragePolicy, seed: UUID) -> list[int]:
+    """Like `place`, but over all groups, and with a result that does not change as drives fill."""
+    ranked = _ranked(drives, seed, lambda drive: drive.weight)
+    return _choose(ranked, policy.width, policy.zone_cap, ())
 
 
 def replace(
@@ -49,43 +86,46 @@ def replace(
 ) -> list[int]:
     """Up to `count` further drives for a segment whose other shards stay on the drives `keep`.
 
-    Drives of `keep` are never chosen again; those not among `drives` still count as taken.
+    Drives of `keep` are never chosen. They count towards their zone and node if among `drives`.
     """
     known = list(drives)
-    zones = Counter(drive.zone for drive in known if drive.id in keep)
-    free = (drive for drive in known if drive.id not in keep)
-    return _choose(_ranked(free, segment_id), count, policy.zone_cap, zones)
+    kept = [drive for drive in known if drive.id in keep]
+    free = (drive for drive in in_group(known, policy) if drive.id not in keep)
+    return _choose(_ranked(free, segment_id, _write_weight), count, policy.zone_cap, kept)
+
+
+def _write_weight(drive: Candidate) -> float:
+    # Squared, because a segment takes most drives of a small cluster, which flattens the weights.
+    return weighted_capacity(drive) * free_fraction(drive) ** 2
 
 
 def _choose(
-    ranked: Sequence[Candidate], count: int, zone_cap: int, zones: Counter[object]
+    ranked: Sequence[Candidate], count: int, zone_cap: int, kept: Sequence[Candidate]
 ) -> list[int]:
-    chosen: list[int] = []
+    zones = Counter(drive.zone for drive in kept)
+    nodes = Counter(drive.node for drive in kept)
     waiting = list(ranked)
-    cap = zone_cap
+    chosen: list[int] = []
     while waiting and len(chosen) < count:
-        passed_over: list[Candidate] = []
-        for drive in waiting:
-            if len(chosen) < count and zones[drive.zone] < cap:
-                zones[drive.zone] += 1
-                chosen.append(drive.id)
-            else:
-                passed_over.append(drive)
-        waiting = passed_over
-        cap += 1
+        crowding = [(max(zones[one.zone] + 1, zone_cap), nodes[one.node]) for one in waiting]
+        drive = waiting.pop(crowding.index(min(crowding)))
+        zones[drive.zone] += 1
+        nodes[drive.node] += 1
+        chosen.append(drive.id)
     return chosen
 
 
-def _ranked(drives: Iterable[Candidate], segment_id: UUID) -> list[Candidate]:
+def _ranked(
+    drives: Iterable[Candidate], segment_id: UUID, weight: Callable[[Candidate], float]
+) -> list[Candidate]:
     """Best draw first; drives without weight hold nothing new."""
     seed = segment_id.bytes
-    draws = [(_draw(seed, drive), drive.id, drive) for drive in drives if drive.weight > 0]
-    draws.sort(key=lambda each: each[:2])
-    return [drive for _, _, drive in draws]
+    weighted = (drive for drive in drives if weight(drive) > 0)
+    return sorted(weighted, key=lambda drive: (_draw(seed, drive) / weight(drive), drive.id))
 
 
 def _draw(seed: bytes, drive: Candidate) -> float:
-    """Exponential with rate `weight`: the smallest of several is each one's in due proportion."""
+    """Exponential: divided by weights, each drive's is the smallest in due proportion."""
     digest = blake2b(drive.id.to_bytes(8, "big"), digest_size=8, key=seed).digest()
     uniform = (int.from_bytes(digest, "big") + 1) / (2**64 + 1)
-    return -log(uniform) / drive.weight
+    return -log(uniform)

@@ -27,6 +27,7 @@ from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.host import this_host
 from storage_nodes.node.identity import DriveRefused, Identity, format_drive, read_identity
 from storage_nodes.node.keyfile import load_or_create
+from storage_nodes.policy import DEFAULT_GROUP, group_name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,15 +47,18 @@ def register_node(
     socket: Path | None,
     drives: Sequence[Path],
     must_exist: bool = False,
+    group: str = DEFAULT_GROUP,
 ) -> Registered:
     """Make node, zone and drives known; format new empty directories. Where these `must_exist`,
     a missing one is a disk that is not mounted, and is not made; a removed one is refused.
+    New drives join `group`; known ones keep theirs.
 
     ConfigurationError, and nothing changed, for what cannot be a node or a drive.
     """
     if not zone or not name:
         raise ConfigurationError("A node and its zone need a name.")
     _check_address(address)
+    group = group_name(group)
     paths = [path.absolute() for path in drives]
     known = set(
         Drive.objects.filter(node__name=name, path__in=map(str, paths))
@@ -76,7 +80,7 @@ def register_node(
     with transaction.atomic():
         node = _node_row(zone, name, address, socket)
         rows = {
-            str(path): _drive_row(node, path, identity.drive).id
+            str(path): _drive_row(node, path, identity.drive, group).id
             for path, identity in identities.items()
             if identity is not None
         }
@@ -173,7 +177,7 @@ def _node_row(zone: str, name: str, address: str, socket: Path | None) -> Node:
     return node
 
 
-def _drive_row(node: Node, path: Path, uuid: UUID) -> Drive:
+def _drive_row(node: Node, path: Path, uuid: UUID, group: str) -> Drive:
     """The row of a drive that is in place; a removed one is not brought back."""
     found = os.statvfs(path)
     said = {
@@ -184,7 +188,9 @@ def _drive_row(node: Node, path: Path, uuid: UUID) -> Drive:
         "free_bytes": _free(found),
         "last_seen": clock.now(),
     }
-    row, _ = Drive.objects.update_or_create(uuid=uuid, defaults=said)
+    row, _ = Drive.objects.update_or_create(
+        uuid=uuid, defaults=said, create_defaults={**said, "group": group}
+    )
     return row
 
 

@@ -20,11 +20,12 @@ from jobs import feed_status
 from storage_nodes.cluster import default_policy
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.redundancy import LOST, redundancy
 from storage_nodes.cluster.tolerance import Tolerance, tolerance
 from storage_nodes.models import Drive, Node
 from storage_nodes.node.keyfile import load
-from storage_nodes.policy import OFFERED, policy
+from storage_nodes.policy import OFFERED, StoragePolicy, policy
 
 # When nobody has looked at the nodes for so long, the states below are history.
 _STALE_AFTER_S = 15.0
@@ -40,7 +41,8 @@ def status() -> dict[str, Any]:
     views = _views()
     segment_size = config().coding.segment_size
     usable = [view for view in views if view.can_take(segment_size)]
-    judged = [tolerance(usable, policy(name)) for name in _policies()]
+    judged = [tolerance(usable, policy(name)) for name in _policies(views)]
+    default = policy(judged[0].policy)
     standbys = Standbys(*statements.rows(STANDBYS)[0])
     drives = list(Drive.objects.select_related("node__zone").order_by("node__name", "path"))
     return {
@@ -54,10 +56,11 @@ def status() -> dict[str, Any]:
             "reason": standbys.describe(),
         },
         "feed": _feed(),
-        "full": is_full(views, policy(judged[0].policy).copies_fast, segment_size),
+        "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),
         "segments": _segments(),
         "observed": _observed(),
+        "groups": _groups(views, default),
         "zones": _zones(drives, views),
         "nodes": [_node(node) for node in Node.objects.select_related("zone").order_by("name")],
         "drives": [drive_line(drive) for drive in drives],
@@ -73,6 +76,7 @@ def drive_line(drive: Drive) -> dict[str, Any]:
         "node": drive.node.name,
         "path": drive.path,
         "state": drive.state,
+        "group": drive.group,
         "weight": drive.weight,
         "size_bytes": drive.size_bytes,
         "free_bytes": drive.free_bytes,
@@ -94,10 +98,20 @@ def _promise(judged: Tolerance, standbys: int) -> dict[str, Any]:
     }
 
 
-def _policies() -> list[str]:
-    """The default first, then what is offered."""
-    default = default_policy.current()
-    return list(dict.fromkeys([default, *OFFERED]))
+def _policies(views: list[DriveView]) -> list[str]:
+    """The default first, then what is offered, then the default on every other group."""
+    default = policy(default_policy.current())
+    grouped = sorted(default.in_group(view.group).name for view in views)
+    return list(dict.fromkeys([default.name, *OFFERED, *grouped]))
+
+
+def _groups(views: list[DriveView], default: StoragePolicy) -> list[dict[str, Any]]:
+    lines = []
+    for name in sorted({view.group for view in views}):
+        members = [view for view in views if view.group == name]
+        full = is_full(members, default.copies_fast, config().coding.segment_size)
+        lines.append({"name": name, "drives": len(members), **_capacity(members), "full": full})
+    return lines
 
 
 def _views() -> list[DriveView]:

@@ -21,6 +21,7 @@ def status_page(found: dict[str, Any]) -> str:
     ]
     for title, rows in (
         ("Losses survived, by policy", _policies(found)),
+        ("Drive groups", [_readable(group) for group in found["groups"]]),
         ("Zones", [_readable(zone) for zone in found["zones"]]),
         ("Nodes", found["nodes"]),
         ("Drives", [drive_row(drive) for drive in found["drives"]]),

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from storage_nodes.cluster.placement import Candidate, place
+from storage_nodes.cluster.placement import Candidate, in_group, place
 from storage_nodes.policy import StoragePolicy
 
 # Segments whose placement is tried; fixed ids, so that the answer is stable.
@@ -50,6 +50,7 @@ class Tolerance:
 
 def tolerance(drives: Sequence[Placed], policy: StoragePolicy) -> Tolerance:
     """What data written under `policy` onto these drives would survive."""
+    drives = in_group(drives, policy)
     now = policy if len(drives) >= policy.width else policy.staged()
     placements = [place(drives, now, sample) for sample in _SAMPLES]
     shards = min(map(len, placements))

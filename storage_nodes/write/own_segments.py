@@ -26,7 +26,7 @@ from core.errors import (
 )
 from core.names import new_id
 from storage_nodes.cluster.fleet import Avoided, Fleet
-from storage_nodes.cluster.placement import place, replace
+from storage_nodes.cluster.placement import in_group, place, replace
 from storage_nodes.erasure.striping import Striping
 from storage_nodes.formats.shard_file import HEADER_SIZE, ShardHeader, footer_size
 from storage_nodes.formats.shard_name import ShardName
@@ -145,7 +145,7 @@ class OwnSegments:
                 log.warning("the lease of segment %s was not renewed: %s", segment_id, why)
 
     def _place(self, code: StoragePolicy, segment_id: UUID) -> list[int]:
-        drives = self._avoided.filter(self._fleet.healthy(), code.width)
+        drives = self._avoided.filter(in_group(self._fleet.healthy(), code), code.width)
         return place(drives, code, segment_id)
 
     async def _begin_coded(

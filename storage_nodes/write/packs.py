@@ -29,7 +29,7 @@ from core.failpoints import declare
 from core.names import new_id
 from core.observability import metrics
 from storage_nodes.cluster.fleet import Avoided, Fleet
-from storage_nodes.cluster.placement import place
+from storage_nodes.cluster.placement import in_group, place
 from storage_nodes.formats.shard_file import ShardHeader
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Stored
@@ -220,7 +220,7 @@ class Packs:
     async def _open(self, lane: _Lane, policy_name: str, quorum: int) -> Pack:
         staged = lane.staged
         for attempt in range(1, ATTEMPTS + 1):
-            drives = self._avoided.filter(self._fleet.healthy(), staged.copies)
+            drives = self._avoided.filter(in_group(self._fleet.healthy(), staged), staged.copies)
             segment_id = new_id()
             chosen = place(drives, staged, segment_id)
             if len(chosen) < quorum:

@@ -36,7 +36,7 @@ class MemoryStorage:
         self.cluster = CLUSTER
         self.avoided = Avoided(0.0)
         self.everything = {n: MemoryShardStore() for n in range(1, drives + 1)}
-        self._drives = {n: MemoryDrive(n, f"zone-{n % zones}") for n in self.everything}
+        self.drives = {n: MemoryDrive(n, f"zone-{n % zones}") for n in self.everything}
         self.lost: set[int] = set()
         self._removed: set[int] = set()
         self._instead: dict[int, ShardStore] = {}
@@ -65,7 +65,7 @@ class MemoryStorage:
 
     def _takers(self) -> list[MemoryDrive]:
         return [
-            d for d in self._drives.values() if d.id in self.stores and d.id not in self._read_only
+            d for d in self.drives.values() if d.id in self.stores and d.id not in self._read_only
         ]
 
     def is_lost(self, drive: int) -> bool:

@@ -26,6 +26,14 @@ class MemoryDrive:
     id: int
     zone: str
     weight: float = 1.0
+    group: str = "default"
+    size_bytes: int = 1 << 30
+    free_bytes: int = 1 << 30
+    host: str = ""
+
+    @property
+    def node(self) -> object:
+        return self.host or self.id
 
 
 class GatedFile:

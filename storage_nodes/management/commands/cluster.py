@@ -14,6 +14,7 @@ from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
+from storage_nodes.policy import DEFAULT_GROUP
 
 
 class Command(NounCommand):
@@ -32,6 +33,7 @@ class Command(NounCommand):
             "--socket", type=Path, help="Unix socket path; derived from the node name by default"
         )
         register.add_argument("--drives", nargs="+", type=Path, required=True, metavar="DIR")
+        register.add_argument("--group", default=DEFAULT_GROUP, help="group of the new drives")
         verify = self.verb(
             "verify",
             self.verify,
@@ -57,6 +59,7 @@ class Command(NounCommand):
             socket=options["socket"] or config().nodes.socket_dir / f"{name}.sock",
             drives=options["drives"],
             must_exist=True,
+            group=options["group"],
         )
         return {"node": found.node, "drives": found.drives, "missing": found.missing}
 

@@ -17,6 +17,9 @@ class Command(NounCommand):
         weight = self.verb("weight", self.weight, "How much of new data a drive gets; 0: none.")
         weight.add_argument("drive", help="number, identity or path")
         weight.add_argument("weight", type=number(0, MOST_WEIGHT))
+        group = self.verb("group", self.group, "Put a drive into another group.")
+        group.add_argument("drive", help="number, identity or path")
+        group.add_argument("group")
         clear = self.verb("clear-fence", self.clear_fence, "Let a fenced drive be written again.")
         clear.add_argument("drive", help="number, identity or path")
         remove = self.verb("remove", self.remove, "Give up a drive that is gone, for good.")
@@ -36,6 +39,11 @@ class Command(NounCommand):
     def weight(self, options: Options) -> Answer:
         drive, weight = _drive(options["drive"]), options["weight"]
         drive_service.set_weight(drive, weight, actor=ACTOR)
+        return cluster.drive_line(_drive(str(drive.pk)))
+
+    def group(self, options: Options) -> Answer:
+        drive = _drive(options["drive"])
+        drive_service.set_group(drive, options["group"], actor=ACTOR)
         return cluster.drive_line(_drive(str(drive.pk)))
 
     def clear_fence(self, options: Options) -> Answer:

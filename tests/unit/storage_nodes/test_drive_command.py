@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("small_reserves")]
 def test_drives_are_listed(three_zones: list[Drive]) -> None:
     assert [line["path"] for line in run_json("drive", "list")] == [d.path for d in three_zones]
     assert run("drive", "list").splitlines()[0].split() == [
-        *("ID", "ZONE", "NODE", "PATH", "STATE", "WEIGHT", "SIZE", "FREE", "REASON")
+        *("ID", "ZONE", "NODE", "PATH", "STATE", "GROUP", "WEIGHT", "SIZE", "FREE", "REASON")
     ]
 
 

@@ -1,7 +1,7 @@
 """Where shards should go: in proportion, apart from one another, moving as little as possible."""
 
 from collections import Counter
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from random import Random
 from uuid import UUID
 
@@ -12,13 +12,7 @@ from hypothesis import strategies as st
 from storage_nodes.cluster import placement
 from storage_nodes.cluster.placement import place
 from storage_nodes.policy import policy
-
-
-@dataclass(frozen=True)
-class Drive:
-    id: int
-    zone: str
-    weight: float = 1.0
+from tests.support.segments import MemoryDrive as Drive
 
 
 def drives(count: int, zones: int) -> list[Drive]:
@@ -162,3 +156,33 @@ def test_a_replacement_respects_the_zones_while_they_last(segment_id: UUID) -> N
 
     zones = Counter(drive.zone for drive in fleet if drive.id in [*keep, *fresh])
     assert max(zones.values()) == 3
+
+
+@pytest.mark.parametrize("name", ["ec-2-1@cold", "rep-3@Cold"])
+def test_only_drives_of_the_policys_group_are_used(name):
+    fleet = [replace(one, group="cold") if one.id > 9 else one for one in drives(12, 3)]
+
+    for each in segments(20):
+        assert set(place(fleet, policy(name), each)) == {10, 11, 12}
+        assert set(place(fleet, policy(name).staged(), each)) == {10, 11, 12}
+        assert max(place(fleet, policy(name).in_group("default"), each)) <= 9
+
+
+def test_shards_are_spread_over_the_nodes_of_one_zone():
+    fleet = [Drive(number, "z", host=f"n{number % 3}") for number in range(1, 19)]
+
+    for each in segments(50):
+        held = Counter(drive % 3 for drive in place(fleet, policy("ec-6-3"), each))
+        assert set(held.values()) == {3}
+
+
+def test_unequal_drives_fill_up_together():
+    sizes = {1: 400, 2: 1200, 3: 600, 4: 600}
+    free = sizes | {3: 300}
+
+    for each in segments(1100):
+        fleet = [Drive(n, "z", size_bytes=sizes[n], free_bytes=free[n]) for n in sizes]
+        for drive in place(fleet, policy("rep-2"), each):
+            free[drive] -= 1
+
+    assert all(0.02 < free[n] / sizes[n] < 0.2 for n in sizes)

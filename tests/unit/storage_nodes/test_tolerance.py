@@ -21,6 +21,9 @@ class Placed:
     node: int
     disk: object
     weight: float = 1.0
+    group: str = "default"
+    size_bytes: int = 1 << 30
+    free_bytes: int = 1 << 30
 
 
 def cluster(zones: int, drives: int, *, shared_disk: bool = False) -> list[Placed]:
