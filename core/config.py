@@ -187,6 +187,13 @@ class Jobs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Events:
+    """Bucket notifications."""
+    retry_s: float = setting("259200", "How long an event is retried before it becomes a dead letter.", kind=text.positive_number)
+    dead_letter_s: float = setting("1209600", "How long a dead letter is kept.", kind=text.positive_number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Lifecycle:
     """Lifecycle rules."""
     day_s: float = setting("86400", "Length of a day in lifecycle rules. Shorten it only for tests: objects expire sooner. Rules are applied 24 times per day, at most once a second.", kind=text.positive_number)
@@ -250,6 +257,7 @@ class Config:
     packing: Packing
     caches: Caches
     jobs: Jobs
+    events: Events
     lifecycle: Lifecycle
     crypto: Crypto
     limits: Limits

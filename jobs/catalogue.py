@@ -99,6 +99,16 @@ SWEEP_UPLOADS = Family(
     does="Aborts stale multipart uploads.",
     every_s=600,
 )
+EVENTS = Family(
+    name="events",
+    does="Queues bucket notifications for new changes.",
+    every_s=1,
+)
+DELIVER = Family(
+    name="deliver",
+    does="Sends queued notifications to a target.",
+    subject="event target",
+)
 USAGE = Family(
     name="usage",
     does="Aggregates usage deltas into bucket totals.",

@@ -33,7 +33,8 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,199}")
 # Unwanted kinds count towards the limit, so that a read is bounded and the cursor passes them.
 # Extents can take megabytes, and are out of date once compaction has moved the data.
 _READ = """
-SELECT xid::text::bigint, id, CASE WHEN kind = ANY (%(kinds)s) THEN json_build_object(
+SELECT xid::text::bigint, id, CASE WHEN kind = ANY (%(kinds)s)
+    AND (%(bucket)s::uuid IS NULL OR bucket_id = %(bucket)s) THEN json_build_object(
     'kind', kind, 'at', at, 'bucket', bucket_id, 'key', key, 'seq', seq, 'context', context,
     'body', body - 'extents')::text END
 FROM change c
@@ -84,14 +85,27 @@ def read(name: str, *, kinds: Collection[str] = registry.OBJECT_KINDS, limit: in
     if cursor.state != FeedCursor.ACTIVE:
         raise ResyncRequired(cursor.reason or "The last resync has not finished.")
     start = Place(cursor.xid, cursor.change_id)
-    rows = statements.rows(
-        _READ, **start._asdict(), horizon=horizon(), kinds=list(kinds), limit=limit
-    )
+    found, end, has_more = scan(start, kinds, limit)
     # The cursor may have expired, and its changes been pruned, since it was read.
     _require_generation(name, cursor.generation)
+    return Batch(name, cursor.generation, found, end, has_more)
+
+
+def scan(
+    start: Place, kinds: Collection[str], limit: int, bucket_id: UUID | None = None
+) -> tuple[list[changes.Change], Place, bool]:
+    """Read without a cursor: the changes still kept, where they end, and whether more follow."""
+    rows = statements.rows(
+        _READ,
+        **start._asdict(),
+        horizon=horizon(),
+        kinds=list(kinds),
+        limit=limit,
+        bucket=bucket_id,
+    )
     found = [changes.parse(Place(xid, row), json.loads(entry)) for xid, row, entry in rows if entry]
     end = Place(*rows[-1][:2]) if rows else start
-    return Batch(name, cursor.generation, found, end, has_more=len(rows) == limit)
+    return found, end, len(rows) == limit
 
 
 def acknowledge(batch: Batch, through: Place | None = None) -> None:

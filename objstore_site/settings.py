@@ -41,6 +41,7 @@ INSTALLED_APPS = [
     "buckets",
     "objects",
     "journal",
+    "events",
     "workers",
 ]
 

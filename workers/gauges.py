@@ -9,6 +9,7 @@ from core import clock
 from core.config import config
 from core.observability import metrics
 from django_common import statements
+from events import delivery
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
@@ -60,6 +61,7 @@ def measure() -> None:
     metrics.jobs_waiting.values = {
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
+    delivery.measure()
     usage = statements.rows(USAGE, most=MOST_BUCKETS)
     metrics.objects_stored.values = {(name,): objects for name, objects, _ in usage}
     metrics.bytes_stored.values = {(name,): size for name, _, size in usage}

@@ -85,6 +85,16 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The metadata journal is more than a minute behind the database."}
 
+      - alert: ObjstoreEventsDelayed
+        expr: max by (target) (objstore_events_lag_seconds) > 900
+        labels: {severity: warning}
+        annotations: {summary: "Events for {{ $labels.target }} have waited for over 15 minutes."}
+
+      - alert: ObjstoreEventsDeadLetters
+        expr: max by (target) (objstore_events_dead_letters) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Events for {{ $labels.target }} were given up."}
+
       - alert: ObjstoreFeedBlocked
         expr: max(objstore_feed_blocked_seconds) > 30
         for: 1m

@@ -13,6 +13,7 @@ from buckets.configuration.acl import PRIVATE
 from buckets.configuration.bucket import BucketConfiguration
 from buckets.configuration.document import Document
 from buckets.values import BucketView
+from core import request_context
 from core.config import config
 from core.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou
 from objects.metadata.found import Found
@@ -30,7 +31,8 @@ def actor_of(found: Found) -> str:
         return "system" if caller else "anonymous"
     if is_access_key(caller.key_id):
         return f"{caller.account_id}/{caller.user_name}"
-    return caller.key_id.rpartition(":")[0]
+    context = request_context.current.get()
+    return context.principal if context else caller.key_id.rpartition(":")[0]
 
 
 @contextmanager

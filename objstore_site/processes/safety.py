@@ -61,8 +61,12 @@ JOURNAL_WORKERS = 2
 OTHER_CONNECTIONS = 12
 
 
-def connections_needed(config: Config) -> int:
-    """How many connections the processes of this configuration open at most."""
+def connections_needed(config: Config, *, at_peak: bool = True) -> int:
+    """How many connections the processes of this configuration open at most.
+
+    The console and the job workers open an object store's connections only when they need them.
+    """
+    stores = config.s3.workers + (1 + config.jobs.workers if at_peak else 0)
     database = config.database
     per_gateway = (
         database.lookup_connections
@@ -73,8 +77,7 @@ def connections_needed(config: Config) -> int:
         + ORM_CONNECTIONS
     )
     return (
-        # The console opens the same object store as a gateway worker.
-        (config.s3.workers + 1) * per_gateway
+        stores * per_gateway
         + config.console.threads
         + (config.jobs.workers + JOURNAL_WORKERS) * WORKER_CONNECTIONS
         + OTHER_CONNECTIONS
@@ -102,7 +105,7 @@ def refuse_unsafe_database(config: Config) -> None:
         with _connect(config) as first, _connect(config) as second:
             found = dict(first.execute(_SETTINGS, [[*DURABLE, *_KNOWN]]).fetchall())
             standbys = Standbys(*first.execute(STANDBYS).fetchall()[0])
-            problems = _problems(found, connections_needed(config))
+            problems = _problems(found, connections_needed(config, at_peak=False))
             problems += _denied_functions(first, standbys)
             if _share_backends(first, second):
                 problems.append(_POOLED)
@@ -117,6 +120,8 @@ def refuse_unsafe_database(config: Config) -> None:
     if problems:
         raise ConfigurationError("this PostgreSQL cannot be used: " + "; ".join(problems))
     log.log(logging.WARNING if standbys.blocks_writes else logging.INFO, standbys.describe())
+    if int(found["max_connections"]) < (peak := connections_needed(config)):
+        log.warning("Raise PostgreSQL's max_connections: the store can open %d at its peak", peak)
     if found["synchronous_commit"] != "on":
         log.warning(
             "The server's synchronous_commit is %s; objstore commits with on",

@@ -18,6 +18,7 @@ from buckets.configuration.access import (
     PublicAccessBlock,
 )
 from buckets.configuration.cors import MAX_RULES, METHODS, CorsConfiguration, CorsRule
+from buckets.configuration.lifecycle import VersionRetention
 from buckets.configuration.tags import BucketTags
 from buckets.grantees import describe_acl
 from buckets.models import ENABLED, FAST, STRICT, SUSPENDED
@@ -26,6 +27,7 @@ from objects.metadata.found import Found
 from objects.services import buckets
 from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
 from rest.configuration import Json, Storage, document, part
+from rest.resources.lifecycle import RetentionSerializer, parse_retention
 from rest.router import route
 from rest.serializers import Shape, TagsSerializer, Text
 from rest.views import DataView
@@ -33,7 +35,7 @@ from tenants.models import Role
 from tenants.policy.parser import VERSIONS
 
 
-class VersioningSerializer(Shape):
+class VersioningSerializer(RetentionSerializer):
     enabled = serializers.BooleanField()
     status = serializers.ChoiceField([ENABLED, SUSPENDED], read_only=True, allow_null=True)
 
@@ -81,12 +83,28 @@ class PolicyStatusSerializer(Shape):
 
 
 def _read_versioning(bucket: BucketView) -> Json:
-    return {"enabled": bucket.versioning == ENABLED, "status": bucket.versioning or None}
+    limits = bucket.configuration.get(VersionRetention)
+    return {
+        "enabled": bucket.versioning == ENABLED,
+        "status": bucket.versioning or None,
+        "max_versions": limits and limits.max_versions,
+        "retention_days": limits and limits.retention_days,
+    }
 
 
 def _write_versioning(found: Found, bucket: BucketView, given: Json) -> None:
     if given["enabled"] or bucket.versioning:
         buckets.set_versioning(found, ENABLED if given["enabled"] else SUSPENDED)
+    if limits := parse_retention(given):
+        buckets.configure(found, limits)
+    else:
+        buckets.unconfigure(found, VersionRetention)
+
+
+def _actions_for_limits(given: Json, bucket: BucketView) -> list[str]:
+    """Limits on versions delete data, as lifecycle rules do."""
+    is_same = parse_retention(given) == bucket.configuration.get(VersionRetention)
+    return [] if is_same else ["s3:PutLifecycleConfiguration"]
 
 
 def _parse_policy(given: Json, bucket: BucketView) -> BucketPolicy:
@@ -112,6 +130,7 @@ part(
     Storage(_read_versioning, _write_versioning),
     "s3:GetBucketVersioning",
     "s3:PutBucketVersioning",
+    further_actions=_actions_for_limits,
 )
 part(
     "acl",

@@ -14,7 +14,7 @@ from rest_framework.response import Response
 
 from core.errors import NoSuchEntity, OperationAborted
 from django_common.commands import TEN_YEARS_S
-from jobs import control, queries
+from jobs import control, passes, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import OUTCOMES, STATES, Job, JobDone, JobFamily
 from rest.pagination import (
@@ -36,6 +36,7 @@ class JobSerializer(serializers.ModelSerializer[Job | JobDone]):
     type = serializers.CharField(source="family")
     state = serializers.SerializerMethodField()
     finished = serializers.DateTimeField(allow_null=True)
+    eta_s = serializers.IntegerField(allow_null=True)
 
     class Meta:
         model = Job
@@ -46,6 +47,8 @@ class JobSerializer(serializers.ModelSerializer[Job | JobDone]):
             "state",
             "done",
             "total",
+            "rate_per_s",
+            "eta_s",
             "attempts",
             "last_error",
             "run_at",
@@ -148,6 +151,14 @@ class JobTypeView(ApiView):
             if given:
                 control.set_family(job_type, actor, **given)
         return Response(_job_types(job_type)[0])
+
+
+@route("job-types/<str:job_type>/run")
+class JobTypeRunView(ApiView):
+    @extend_schema(request=None, responses={202: JobSerializer})
+    def post(self, request: Request, job_type: str) -> Response:
+        """Start a full pass now."""
+        return Response(JobSerializer(passes.start(job_type, self.identity.actor)).data, status=202)
 
 
 def _job(job_id: UUID) -> dict[str, Any]:

@@ -27,3 +27,22 @@ def test_a_misspelled_filter_is_refused_by_name(api, bucket):
         "prefx"
         in api.put(f"/api/v1/buckets/{bucket}/lifecycle", {"rules": [rule]}, expect=400).text
     )
+
+
+def test_version_limits_need_the_right_to_set_lifecycle_rules(api, bucket):
+    url, limited = f"buckets/{bucket}/versioning", {"enabled": True, "max_versions": 2}
+    user = api.new_user({"Effect": "Allow", "Action": "s3:PutBucketVersioning", "Resource": "*"})
+    user.put(url, limited, expect=403)
+    user.put(url, {"enabled": True}, expect=200)
+    for _ in range(3):
+        api.put(f"buckets/{bucket}/objects/key", expect=200)
+
+    assert api.put(url, limited, expect=200).json()["max_versions"] == 2
+    assert api.post(f"buckets/{bucket}/lifecycle/dry-run").json()["objects"] == 1
+
+
+def test_an_operator_starts_a_pass(operator):
+    job = operator.post("job-types/lifecycle/run", expect=202).json()
+
+    assert operator.get(f"jobs/{job['id']}").json()["type"] == "lifecycle"
+    operator.post("job-types/encode/run", expect=400)

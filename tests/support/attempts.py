@@ -149,6 +149,7 @@ RIGHTS: dict[str, tuple[str, ...]] = {
 PUBLIC = {"Preflight", "PostObject"}
 
 BODIES = {
+    "PutBucketNotificationConfiguration": "<NotificationConfiguration/>",
     "PutBucketVersioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
     "PutBucketTagging": "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>",
     "TagResource": "<TagResourceRequest><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></TagResourceRequest>",

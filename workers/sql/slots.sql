@@ -16,6 +16,11 @@ BEGIN
     CASE the_family
         WHEN 'seal' THEN
             RETURN EXISTS (SELECT FROM segment WHERE state = 'open' AND lease_until < clock_timestamp());
+        WHEN 'events' THEN
+            RETURN EXISTS (SELECT FROM event_delivery WHERE NOT dead) OR EXISTS (
+                SELECT FROM feed_cursor f WHERE f.name = 'events' AND (
+                    SELECT true FROM change c WHERE (c.xid, c.id) > (f.xid::text::xid8, f.change_id)
+                    ORDER BY c.xid, c.id LIMIT 1));
         WHEN 'usage' THEN
             RETURN EXISTS (SELECT FROM usage_delta);
         WHEN 'journal' THEN

@@ -36,7 +36,9 @@ def test_a_setting_that_loses_writes_is_refused(database: str, setting: str, val
 def test_too_few_connections_are_refused_with_the_sum(database: str) -> None:
     many = replace(config(), s3=replace(config().s3, workers=1000))
 
-    with pytest.raises(ConfigurationError, match=f"up to {connections_needed(many)} connections"):
+    with pytest.raises(
+        ConfigurationError, match=f"up to {connections_needed(many, at_peak=False)} connections"
+    ):
         refuse_unsafe_database(many)
 
 

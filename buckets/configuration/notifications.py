@@ -1,0 +1,101 @@
+"""Which events of a bucket are sent to which targets."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from typing import Self
+from uuid import uuid4
+
+from buckets.configuration.document import Document, is_xml_text
+from core.errors import InvalidArgument
+
+MAX_RULES = 100
+EVENTS = (
+    "s3:ObjectCreated:Put",
+    "s3:ObjectCreated:Post",
+    "s3:ObjectCreated:Copy",
+    "s3:ObjectCreated:CompleteMultipartUpload",
+    "s3:ObjectRemoved:Delete",
+    "s3:ObjectRemoved:DeleteMarkerCreated",
+    "s3:LifecycleExpiration:Delete",
+    "s3:LifecycleExpiration:DeleteMarkerCreated",
+    "s3:ObjectTagging:Put",
+    "s3:ObjectTagging:Delete",
+    "s3:ObjectAcl:Put",
+)
+PATTERNS = sorted({*EVENTS, *(f"{event.rpartition(':')[0]}:*" for event in EVENTS)})
+
+_ARN = re.compile(
+    r"arn:(aws|objstore):(sqs|sns|lambda):[\w-]{0,64}:\d{0,12}:(function:)?[\w.-]{1,64}", re.ASCII
+)
+
+
+def target_arn(name: str) -> str:
+    return f"arn:objstore:sqs:::{name}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class NotificationRule:
+    """The last part of `arn` is the name of a registered target."""
+
+    arn: str
+    events: Sequence[str]
+    id: str = ""
+    prefix: str = ""
+    suffix: str = ""
+    # Queue, Topic or CloudFunction: they act alike, but S3 returns the one that was given.
+    element: str = "Queue"
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "id", self.id or uuid4().hex)
+        if not _ARN.fullmatch(self.arn):
+            raise InvalidArgument(f"A target's ARN is {target_arn('NAME')}.")
+        if not 1 <= len(self.events) <= len(PATTERNS) or not set(self.events).issubset(PATTERNS):
+            raise InvalidArgument(
+                f"A rule needs one or more of these events: {', '.join(PATTERNS)}."
+            )
+        for text in (self.id, self.prefix, self.suffix):
+            if len(text) > 1024 or not is_xml_text(text):
+                raise InvalidArgument(
+                    "An id or filter has at most 1024 characters, and no control codes."
+                )
+
+    @property
+    def target(self) -> str:
+        return self.arn.rpartition(":")[2]
+
+    def matches(self, event: str, key: str) -> bool:
+        return (
+            (event in self.events or f"{event.rpartition(':')[0]}:*" in self.events)
+            and key.startswith(self.prefix)
+            and key.endswith(self.suffix)
+        )
+
+
+@dataclass(frozen=True)
+class Notifications(Document):
+    """Save it with `events.targets.configure`, which checks the targets and names the bucket."""
+
+    KIND = "notification"
+
+    rules: Sequence[NotificationRule]
+    # The bucket's name and its owner's canonical id, for events that outlive the bucket.
+    bucket: str = ""
+    owner: str = ""
+
+    def __post_init__(self) -> None:
+        if len(self.rules) > MAX_RULES:
+            raise InvalidArgument(f"A bucket has at most {MAX_RULES} notification rules.")
+        if len({rule.id for rule in self.rules}) < len(self.rules):
+            raise InvalidArgument("Rule ids must be unique.")
+
+    def dumps(self) -> str:
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def loads(cls, text: str, bucket: str = "") -> Self:
+        stored = json.loads(text)
+        return cls([NotificationRule(**rule) for rule in stored.pop("rules")], **stored)

@@ -1,0 +1,1 @@
+"""Bucket notifications: targets, the delivery queue, and replay from the change feed."""

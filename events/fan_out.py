@@ -1,0 +1,116 @@
+"""From the change feed into the delivery queue, in the transaction that moves the cursor.
+
+Changes of the rules come through the same feed, so each event meets the rules of its own time.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from uuid import UUID
+
+from django.db import transaction
+
+from buckets.configuration.notifications import Notifications
+from buckets.models import BucketDocument
+from core.errors import ResyncRequired
+from django_common import statements
+from events import records
+from events.models import Delivery, EventTarget, Subscription
+from jobs.models import FeedCursor
+from journal import feed
+from journal.changes import Change, ObjectChange, RowChange
+from tenants import audit
+
+log = logging.getLogger(__name__)
+
+CONSUMER = "events"
+
+
+def start() -> None:
+    """Follow the feed from now on. Call it in the transaction that adds a target."""
+    _lock()
+    if not EventTarget.objects.exists():
+        feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
+        _load_rules()
+
+
+@transaction.atomic
+def queue_batch() -> tuple[int, bool]:
+    """Queue the events of the next changes: how many, and whether more changes wait."""
+    _lock()
+    targets = {target.name: target for target in EventTarget.objects.select_related("tenant")}
+    if not targets:
+        FeedCursor.objects.filter(name=CONSUMER).delete()
+        return 0, False
+    try:
+        batch = feed.read(CONSUMER, kinds=(*records.KINDS, "configuration"))
+    except ResyncRequired as error:
+        _resume(error.message)
+        return 0, True
+    queued = Delivery.objects.bulk_create(_deliveries(batch.changes, targets), batch_size=1000)
+    feed.acknowledge(batch)
+    return len(queued), batch.has_more
+
+
+def _deliveries(changes: list[Change], targets: dict[str, EventTarget]) -> Iterator[Delivery]:
+    buckets = {change.bucket_id for change in changes if isinstance(change, ObjectChange)}
+    known = {
+        row.pk: Notifications.loads(row.document)
+        for row in Subscription.objects.filter(pk__in=buckets)
+    }
+    for change in changes:
+        if isinstance(change, RowChange):
+            if change.table == "bucket_document" and change.row["kind"] == Notifications.KIND:
+                _follow_rules(change, known)
+        elif isinstance(change, ObjectChange) and change.bucket_id in known:
+            yield from _of_change(change, known[change.bucket_id], targets)
+
+
+def _of_change(
+    change: ObjectChange, rules: Notifications, targets: dict[str, EventTarget]
+) -> Iterator[Delivery]:
+    event = records.event_name(change)
+    for rule in rules.rules:
+        target = targets.get(rule.target)
+        if target is None or (target.tenant and target.tenant.canonical_id != rules.owner):
+            continue  # removed by force, or given to another tenant
+        if event and rule.matches(event, change.key):
+            record = records.record(change, event, rules.bucket, rules.owner, rule.id)
+            yield Delivery(target=target, bucket=rules.bucket, key=change.key, record=record)
+
+
+def _follow_rules(change: RowChange, known: dict[UUID, Notifications]) -> None:
+    row = Subscription(bucket_id=UUID(change.row["bucket_id"]), document=change.row["body"])
+    if change.operation == "delete":
+        known.pop(row.bucket_id, None)
+        row.delete()
+    else:
+        known[row.bucket_id] = Notifications.loads(row.document)
+        row.save()
+
+
+def _resume(reason: str) -> None:
+    """Events cannot be made again from the store's state, so go on with the changes still kept.
+
+    After a failover that is all of them. After a rebuild, a restore or a long lag, some are lost.
+    """
+    cursor = FeedCursor.objects.filter(name=CONSUMER)
+    position = cursor.filter(xid__lte=feed.horizon()).values("xid", "change_id").first()
+    feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
+    cursor.update(**(position or {"xid": 0, "change_id": 0}))
+    _load_rules()
+    log.warning("Events may have been missed: %s", reason)
+    audit.record("system", "events.gap", CONSUMER, reason=reason)
+
+
+def _load_rules() -> None:
+    Subscription.objects.all().delete()
+    Subscription.objects.bulk_create(
+        Subscription(bucket_id=row.bucket_id, document=row.body)
+        for row in BucketDocument.objects.filter(kind=Notifications.KIND)
+    )
+
+
+def _lock() -> None:
+    statements.rows("SELECT pg_advisory_xact_lock(hashtext('events'))")

@@ -1,0 +1,75 @@
+"""`manage.py events add|list|test|remove|dead-letters|retry|discard`."""
+
+from dataclasses import fields
+
+from django_common.commands import ACTOR, Answer, NounCommand, Options, number
+from events import delivery, targets
+from events.models import EventTarget
+from events.senders import Destination
+
+
+class Command(NounCommand):
+    help = "Manage the targets of bucket notifications, and their dead letters."
+
+    def verbs(self) -> None:
+        self.verb("list", self.list_targets, "List the targets with their backlog.")
+        add = self.verb("add", self.add, "Register a target.")
+        remove = self.verb("remove", self.remove, "Remove a target that is no longer used.")
+        dead = self.verb("dead-letters", self.dead_letters, "List the events that were given up.")
+        test = self.verb("test", self.test, "Send a test event now.")
+        retry = self.verb("retry", self.resolve, "Queue a target's dead letters again.")
+        discard = self.verb("discard", self.resolve, "Delete a target's dead letters.")
+        for verb in (add, remove, dead, test, retry, discard):
+            verb.add_argument("name")
+        add.add_argument("--kind", choices=EventTarget.Kind.values, default="webhook")
+        add.add_argument(
+            "--url", required=True, type=str.strip, help="Of the webhook, Redis or broker."
+        )
+        add.add_argument("--secret", help="Signs webhook requests; generated if omitted.")
+        add.add_argument("--stream", help=f"The Redis stream; default {Destination.stream}.")
+        add.add_argument("--task", help="The name of the Celery task.")
+        add.add_argument("--queue", help=f"The Celery queue; default {Destination.queue}.")
+        add.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
+        add.add_argument(
+            "--update", action="store_true", help="Redefine a target, keeping its queue."
+        )
+        remove.add_argument(
+            "--force", action="store_true", help="Even if rules name it; discards its events."
+        )
+        dead.add_argument("--limit", type=number(1, 100_000, int), default=100)
+
+    def list_targets(self, options: Options) -> Answer:
+        return [delivery.status(target) for target in EventTarget.objects.order_by("name")]
+
+    def add(self, options: Options) -> Answer:
+        given = {one.name: options[one.name] for one in fields(Destination) if options[one.name]}
+        target, secret = targets.add(
+            options["name"],
+            options["kind"],
+            Destination(**{"url": "", **given}),
+            tenant=options["tenant"],
+            update=options["update"],
+            actor=ACTOR,
+        )
+        return {"name": target.name, "arn": target.arn, "secret": secret or None}
+
+    def remove(self, options: Options) -> Answer:
+        targets.remove(options["name"], force=options["force"], actor=ACTOR)
+        return {"removed": options["name"]}
+
+    def test(self, options: Options) -> Answer:
+        targets.send_test(options["name"])
+        return {"name": options["name"], "delivered": True}
+
+    def dead_letters(self, options: Options) -> Answer:
+        dead = targets.find(options["name"]).delivery_set.filter(dead=True).order_by("id")
+        columns = ("id", "bucket", "key", "attempts", "since", "last_error")
+        return [dict(row) for row in dead.values(*columns)[: options["limit"]]]
+
+    def resolve(self, options: Options) -> Answer:
+        action = delivery.retry if options["verb"] == "retry" else delivery.discard
+        return {
+            "events": action(
+                targets.find(options["name"]).delivery_set.all(), options["name"], ACTOR
+            )
+        }

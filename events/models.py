@@ -1,0 +1,83 @@
+"""Event targets, and the events that are still to be delivered to them."""
+
+from django.db import models
+from django.db.models import Q
+from django.db.models.functions import Now
+
+from buckets.configuration.notifications import target_arn
+from core.names import new_id
+from tenants.models import Tenant
+
+
+class EventTarget(models.Model):
+    """A destination that an operator has registered."""
+
+    class Kind(models.TextChoices):
+        WEBHOOK = "webhook"
+        REDIS = "redis"
+        CELERY = "celery"
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    name = models.TextField(unique=True)
+    kind = models.TextField(choices=Kind.choices)
+    tenant = models.ForeignKey(
+        Tenant, null=True, blank=True, on_delete=models.PROTECT, help_text="Empty for all tenants."
+    )
+    address = models.TextField(help_text="The URL's host, for display.")
+    # An `events.senders.Destination`, encrypted: URLs hold passwords and tokens.
+    secret = models.BinaryField(editable=False)
+    last_error = models.TextField(blank=True, default="")
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "event_target"
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def arn(self) -> str:
+        return target_arn(self.name)
+
+
+class Subscription(models.Model):
+    """A bucket's notification rules as they were at the position of the feed's cursor."""
+
+    bucket_id = models.UUIDField(primary_key=True)
+    document = models.TextField()
+
+    class Meta:
+        db_table = "event_subscription"
+
+    def __str__(self) -> str:
+        return str(self.bucket_id)
+
+
+class Delivery(models.Model):
+    """One event for one target; deleted once delivered. A dead letter is no longer tried."""
+
+    target = models.ForeignKey(EventTarget, on_delete=models.CASCADE, db_index=False)
+    bucket = models.TextField()
+    key = models.TextField(db_collation="C")
+    record = models.JSONField()
+    dead = models.BooleanField(default=False)
+    attempts = models.IntegerField(default=0)
+    retry_at = models.DateTimeField(null=True, blank=True)
+    last_error = models.TextField(blank=True, default="")
+    since = models.DateTimeField(db_default=Now(), help_text="When it was queued, or given up.")
+
+    class Meta:
+        db_table = "event_delivery"
+        verbose_name_plural = "deliveries"
+        indexes = [
+            models.Index(fields=["target", "dead", "id"], name="event_delivery_order"),
+            models.Index(fields=["dead", "since"], name="event_delivery_age"),
+            models.Index(
+                fields=["target", "bucket", "key"],
+                condition=Q(retry_at__isnull=False),
+                name="event_delivery_waiting",
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.bucket}/{self.key}"

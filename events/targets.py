@@ -1,0 +1,172 @@
+"""Registering event targets, and pointing a bucket's rules at them."""
+
+from __future__ import annotations
+
+import json
+import re
+import secrets
+from contextlib import AbstractContextManager
+from dataclasses import asdict, replace
+
+from django.db import IntegrityError, transaction
+from django.db.models import Q, QuerySet
+from urllib3.util import parse_url
+
+from buckets.configuration.notifications import Notifications
+from buckets.models import BucketDocument
+from core import clock
+from core.errors import (
+    ConfigurationError,
+    DeleteConflict,
+    EntityAlreadyExists,
+    InvalidArgument,
+    InvalidRequest,
+    NoSuchEntity,
+)
+from core.settings.redis_url import RedisAddress
+from events import fan_out
+from events.models import EventTarget
+from events.senders import SENDERS, Destination, Send, SendFailed
+from objects.metadata.found import Found
+from objects.services import buckets
+from tenants import accounts, audit
+from tenants.keyring import keyring
+
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_REDIS_SCHEMES = ("redis", "rediss", "unix")
+_SCHEMES = {
+    "webhook": ("http", "https"),
+    "redis": _REDIS_SCHEMES,
+    "celery": (*_REDIS_SCHEMES, "amqp", "amqps"),
+}
+
+
+def add(
+    name: str,
+    kind: str,
+    destination: Destination,
+    *,
+    tenant: str | None = None,
+    update: bool = False,
+    actor: str,
+) -> tuple[EventTarget, str]:
+    """Register a target, or with `update` redefine one and keep its queue. Sends nothing.
+
+    Also returns a webhook's signing secret, which is generated unless it is given.
+    """
+    if not _NAME.fullmatch(name):
+        raise InvalidArgument("A target's name has 1 to 64 letters, digits and characters from ._-")
+    target = find(name) if update else EventTarget(name=name)
+    target.kind, target.address = kind, _checked_host(kind, destination)
+    if tenant:
+        target.tenant = accounts.find_tenant(tenant)
+    if kind == "webhook" and not destination.secret:
+        kept = _destination(target).secret if update else ""
+        destination = replace(destination, secret=kept or secrets.token_urlsafe(32))
+    target.secret = keyring().seal(json.dumps(asdict(destination)), _binding(target))
+    try:
+        with transaction.atomic():
+            fan_out.start()
+            target.save()
+            audit.record(
+                actor,
+                "event_target.update" if update else "event_target.add",
+                name,
+                kind=kind,
+                address=target.address,
+            )
+    except IntegrityError:
+        raise EntityAlreadyExists(f"There is already an event target named {name}.") from None
+    return target, destination.secret
+
+
+def find(name: str) -> EventTarget:
+    target = EventTarget.objects.filter(name=name).first() if _NAME.fullmatch(name) else None
+    if target is None:
+        raise NoSuchEntity(f"There is no event target named {name}.")
+    return target
+
+
+def usable_by(canonical_id: str) -> QuerySet[EventTarget]:
+    """The targets that a tenant's buckets may name."""
+    return EventTarget.objects.filter(Q(tenant=None) | Q(tenant__canonical_id=canonical_id))
+
+
+@transaction.atomic
+def remove(name: str, *, force: bool = False, actor: str) -> None:
+    """Without `force`, refused while rules name the target or it has undelivered events."""
+    target = find(name)
+    if not force:
+        for row in BucketDocument.objects.filter(kind=Notifications.KIND, body__contains=name):
+            if any(rule.target == name for rule in Notifications.loads(row.body).rules):
+                raise DeleteConflict(f"The bucket {row.bucket} sends events to this target.")
+        if target.delivery_set.exists():
+            raise DeleteConflict("The target has undelivered events; force discards them.")
+    target.delete()
+    audit.record(actor, "event_target.remove", name)
+
+
+def connect(target: EventTarget) -> AbstractContextManager[Send]:
+    return SENDERS[target.kind](_destination(target))
+
+
+def send_test(name: str) -> None:
+    """Send an `s3:TestEvent` now; `InvalidRequest` says why that failed."""
+    try:
+        with connect(find(name)) as send:
+            send(
+                {
+                    "Service": "objstore",
+                    "Event": "s3:TestEvent",
+                    "Time": clock.now().isoformat(),
+                    "Records": [],
+                }
+            )
+    except SendFailed as error:
+        raise InvalidRequest(f"The test event was not delivered: {error}") from error
+
+
+def configure(found: Found, notifications: Notifications) -> None:
+    """Replace the rules of the authorized bucket."""
+    bucket = found.bucket
+    assert bucket is not None
+    usable = set(usable_by(bucket.canonical_id).values_list("name", flat=True))
+    if unknown := {rule.target for rule in notifications.rules} - usable:
+        raise InvalidArgument(
+            f"No event target named {min(unknown)} is registered for this tenant."
+        )
+    if notifications.rules:
+        buckets.configure(
+            found, replace(notifications, bucket=bucket.name, owner=bucket.canonical_id)
+        )
+    else:
+        buckets.unconfigure(found, Notifications)
+
+
+def _destination(target: EventTarget) -> Destination:
+    return Destination(**json.loads(keyring().open(bytes(target.secret), _binding(target))))
+
+
+def _binding(target: EventTarget) -> str:
+    return f"event-target:{target.id}"
+
+
+def _checked_host(kind: str, destination: Destination) -> str:
+    scheme = destination.url.partition("://")[0]
+    if scheme not in _SCHEMES[kind]:
+        raise InvalidArgument(f"The URL must start with {'://, '.join(_SCHEMES[kind])}://.")
+    if kind == "celery" and not destination.task:
+        raise InvalidArgument("A Celery target needs the name of a task.")
+    try:
+        if scheme in _REDIS_SCHEMES:
+            address = RedisAddress.parse(destination.url)
+            host: str | None = address.socket_path or f"{address.host}:{address.port}"
+        else:
+            host = parse_url(destination.url).netloc
+    except ConfigurationError as error:
+        raise InvalidArgument(error.message.replace("REDIS_URL", "The URL")) from None
+    except ValueError:
+        host = None
+    if not host or not host.isprintable():
+        raise InvalidArgument("The URL has no valid host.")
+    return host

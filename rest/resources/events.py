@@ -1,0 +1,207 @@
+"""Event targets, dead letters, a bucket's notification rules, and its event feed."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from buckets.configuration.notifications import (
+    MAX_RULES,
+    PATTERNS,
+    NotificationRule,
+    Notifications,
+    target_arn,
+)
+from buckets.values import BucketView
+from events import delivery, replay, targets
+from events.models import EventTarget
+from events.senders import Destination
+from objects.metadata.found import Found
+from objects.services import buckets
+from rest.configuration import Json, Storage, part
+from rest.pagination import PageQuery, page_of, paginate
+from rest.router import route
+from rest.serializers import Shape, Text
+from rest.views import ApiView, DataView
+
+
+class DestinationSerializer(Shape):
+    kind = serializers.ChoiceField(EventTarget.Kind.values, default="webhook")
+    url = serializers.CharField(max_length=2048)
+    tenant = serializers.CharField(default=None, allow_null=True, help_text="Default: all tenants.")
+    secret = Text(required=False, max_length=256, help_text="Of a webhook; generated if omitted.")
+    stream = serializers.CharField(required=False, max_length=256)
+    task = serializers.CharField(required=False, max_length=256)
+    queue = serializers.CharField(required=False, max_length=256)
+
+
+class NewEventTargetSerializer(DestinationSerializer):
+    name = serializers.CharField(max_length=64)
+
+
+class EventTargetSerializer(Shape):
+    name = Text()
+    kind = Text()
+    arn = Text()
+    tenant = Text(allow_null=True)
+    address = Text()
+    queued = serializers.IntegerField()
+    dead_letters = serializers.IntegerField()
+    lag_s = serializers.FloatField()
+    last_error = Text(allow_blank=True)
+    secret = Text(required=False, allow_null=True, help_text="Only when the target is saved.")
+
+    def to_representation(self, instance: EventTarget) -> Json:
+        return delivery.status(instance)
+
+
+class DeadLetterSerializer(Shape):
+    id = serializers.IntegerField()
+    record = serializers.JSONField()
+    attempts = serializers.IntegerField()
+    since = serializers.DateTimeField()
+    last_error = Text()
+
+
+class EventCountSerializer(Shape):
+    events = serializers.IntegerField()
+
+
+class RemoveTargetQuery(Shape):
+    force = serializers.BooleanField(default=False)
+
+
+class NotificationRuleSerializer(Shape):
+    id = Text(required=False)
+    target = serializers.CharField(help_text="The name of an event target.")
+    events = serializers.ListField(child=serializers.ChoiceField(PATTERNS), min_length=1)
+    prefix = Text(required=False, allow_blank=True)
+    suffix = Text(required=False, allow_blank=True)
+
+
+class NotificationsSerializer(Shape):
+    rules = serializers.ListField(child=NotificationRuleSerializer(), max_length=MAX_RULES)
+
+
+class EventPageSerializer(Shape):
+    results = serializers.ListField(child=serializers.JSONField(), help_text="S3 event records.")
+    next_cursor = Text(help_text="Poll with it, also after an empty page.")
+    has_more = serializers.BooleanField()
+
+
+def _save(name: str, given: Json, actor: str, *, update: bool) -> Json:
+    kind, tenant = given.pop("kind"), given.pop("tenant")
+    target, secret = targets.add(
+        name, kind, Destination(**given), tenant=tenant, update=update, actor=actor
+    )
+    return delivery.status(target) | {"secret": secret or None}
+
+
+@route("event-targets")
+class EventTargetListView(ApiView):
+    @extend_schema(parameters=[PageQuery], responses=page_of(EventTargetSerializer))
+    def get(self, request: Request) -> Response:
+        """The targets, with their backlog."""
+        return paginate(
+            EventTarget.objects.all(), EventTargetSerializer, self.query(PageQuery), "name"
+        )
+
+    @extend_schema(request=NewEventTargetSerializer, responses={201: EventTargetSerializer})
+    def post(self, request: Request) -> Response:
+        """Register a target."""
+        given = self.body(NewEventTargetSerializer)
+        return Response(
+            _save(given.pop("name"), given, self.identity.actor, update=False), status=201
+        )
+
+
+@route("event-targets/<str:name>")
+class EventTargetView(ApiView):
+    @extend_schema(responses=EventTargetSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """One target, with its backlog."""
+        return Response(delivery.status(targets.find(name)))
+
+    @extend_schema(request=DestinationSerializer, responses=EventTargetSerializer)
+    def put(self, request: Request, name: str) -> Response:
+        """Redefine a target. It keeps its queue, and its tenant and secret unless they are
+        given."""
+        return Response(
+            _save(name, self.body(DestinationSerializer), self.identity.actor, update=True)
+        )
+
+    @extend_schema(parameters=[RemoveTargetQuery], responses={204: None})
+    def delete(self, request: Request, name: str) -> Response:
+        """Remove a target. `force` is needed while it has rules or undelivered events."""
+        targets.remove(name, **self.query(RemoveTargetQuery), actor=self.identity.actor)
+        return Response(status=204)
+
+
+@route("event-targets/<str:name>/test")
+class EventTargetTestView(ApiView):
+    @extend_schema(request=None, responses={204: None})
+    def post(self, request: Request, name: str) -> Response:
+        """Send a test event now."""
+        targets.send_test(name)
+        return Response(status=204)
+
+
+@route("event-targets/<str:name>/dead-letters")
+class DeadLetterListView(ApiView):
+    @extend_schema(parameters=[PageQuery], responses=page_of(DeadLetterSerializer))
+    def get(self, request: Request, name: str) -> Response:
+        """The events that were given up."""
+        dead = targets.find(name).delivery_set.filter(dead=True)
+        return paginate(dead, DeadLetterSerializer, self.query(PageQuery))
+
+    @extend_schema(responses={200: EventCountSerializer})
+    def delete(self, request: Request, name: str) -> Response:
+        """Discard them."""
+        events = targets.find(name).delivery_set.all()
+        return Response({"events": delivery.discard(events, name, self.identity.actor)})
+
+
+@route("event-targets/<str:name>/dead-letters/retry")
+class DeadLetterRetryView(ApiView):
+    @extend_schema(request=None, responses=EventCountSerializer)
+    def post(self, request: Request, name: str) -> Response:
+        """Queue the dead letters again."""
+        events = targets.find(name).delivery_set.all()
+        return Response({"events": delivery.retry(events, name, self.identity.actor)})
+
+
+@route("buckets/<str:bucket>/events")
+class BucketEventListView(DataView):
+    @extend_schema(parameters=[PageQuery], responses=EventPageSerializer)
+    def get(self, request: Request, bucket: str) -> Response:
+        """Replay events from a cursor, from `now`, or from the oldest that is kept."""
+        self.authorize("s3:GetBucketNotification", bucket)
+        view = self.authorize("s3:ListBucketVersions", bucket).bucket
+        assert view is not None
+        return Response(asdict(replay.read(view, **self.query(PageQuery))))
+
+
+def _read_rules(bucket: BucketView) -> Json:
+    return NotificationsSerializer(
+        bucket.configuration.get(Notifications) or Notifications([])
+    ).data
+
+
+def _write_rules(found: Found, bucket: BucketView, given: Json) -> None:
+    rules = [
+        NotificationRule(arn=target_arn(rule.pop("target")), **rule) for rule in given["rules"]
+    ]
+    targets.configure(found, Notifications(rules))
+
+
+part(
+    "notifications",
+    NotificationsSerializer,
+    Storage(_read_rules, _write_rules, lambda found: buckets.unconfigure(found, Notifications)),
+    "s3:GetBucketNotification",
+    "s3:PutBucketNotification",
+)

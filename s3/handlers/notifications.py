@@ -1,0 +1,19 @@
+"""A bucket's notification rules. An empty configuration removes them."""
+
+from buckets.configuration.notifications import Notifications
+from events import targets
+from objects.store import Store
+from s3.request.bodies import parsed, read_document
+from s3.request.subject import bucket_of
+from s3.shapes.notifications import notifications_result, parse_notifications
+from s3.wire import Call, Reply, xml_reply
+
+
+async def get_notifications(call: Call, store: Store) -> Reply:
+    return xml_reply(notifications_result(bucket_of(call).configuration.get(Notifications)))
+
+
+async def put_notifications(call: Call, store: Store) -> Reply:
+    rules = await parsed(parse_notifications, await read_document(call))
+    await store.control(targets.configure, call.found, rules)
+    return Reply(200)

@@ -1,0 +1,51 @@
+"""Notification rules as XML."""
+
+from buckets.configuration.notifications import NotificationRule, Notifications
+from core.errors import InvalidArgument
+from s3.shapes import xml
+from s3.shapes.xml import Node, element
+
+_FILTERS = ("prefix", "suffix")
+
+
+def parse_notifications(body: bytes) -> Notifications:
+    node = xml.parse(body, "NotificationConfiguration")
+    node.only("QueueConfiguration", "TopicConfiguration", "CloudFunctionConfiguration")
+    return Notifications([_parsed_rule(rule) for rule in node.children])
+
+
+def _parsed_rule(node: Node) -> NotificationRule:
+    kind = node.name.removesuffix("Configuration")
+    node.only("Id", "Event", "Filter", kind)
+    outer = node.child("Filter") or Node("Filter", {})
+    outer.only("S3Key")
+    filters: dict[str, str] = {}
+    for rule in (rule for key in outer.children for rule in key.children):
+        name = rule.required("Name").strip().lower()
+        if name not in _FILTERS or name in filters:
+            raise InvalidArgument("A filter has at most one prefix rule and one suffix rule.")
+        filters[name] = rule.required("Value")
+    return NotificationRule(
+        id=node.value("Id") or "",
+        arn=node.required(kind).strip(),
+        events=[event.text.strip() for event in node.all("Event")],
+        element=kind,
+        **filters,
+    )
+
+
+def notifications_result(notifications: Notifications | None) -> bytes:
+    rules = notifications.rules if notifications else ()
+    return xml.document("NotificationConfiguration", map(_printed_rule, rules))
+
+
+def _printed_rule(rule: NotificationRule) -> str:
+    inside = element("Id", rule.id) + element(rule.element, rule.arn)
+    inside += "".join(element("Event", event) for event in rule.events)
+    if filters := "".join(
+        f"<FilterRule>{element('Name', name.title())}{element('Value', value)}</FilterRule>"
+        for name in _FILTERS
+        if (value := getattr(rule, name))
+    ):
+        inside += f"<Filter><S3Key>{filters}</S3Key></Filter>"
+    return f"<{rule.element}Configuration>{inside}</{rule.element}Configuration>"

@@ -1,0 +1,31 @@
+"""Sends the queued events of one target."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from events import delivery, targets
+from events.models import EventTarget
+from events.senders import SendFailed
+from jobs.catalogue import DELIVER
+from jobs.step import NotYet, Step
+from workers.context import Context
+from workers.registry import handles
+
+OUTAGE_WAIT_S = 20.0
+
+
+@handles(DELIVER)
+def deliver(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    target = EventTarget.objects.filter(name=subject).first()
+    if target is None:
+        return
+    done = cursor or 0
+    try:
+        with targets.connect(target) as send:
+            while (sent := delivery.send_batch(target, send)) is not None:
+                done += sent
+                yield Step(done=done, cursor=done)
+    except SendFailed as error:
+        raise NotYet(f"the target is unavailable: {error}", after_s=OUTAGE_WAIT_S) from error

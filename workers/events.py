@@ -1,0 +1,30 @@
+"""Queues the events of new changes, and starts a `deliver` job for each target that has some."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from events import delivery, fan_out
+from events.models import EventTarget
+from jobs.catalogue import DELIVER, EVENTS
+from jobs.enqueue import enqueue
+from jobs.models import FAILED, Job
+from jobs.step import Step
+from workers.context import Context
+from workers.registry import handles
+
+
+@handles(EVENTS)
+def events(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    done, has_more = cursor or 0, True
+    while has_more:
+        queued, has_more = fan_out.queue_batch()
+        delivery.prune()
+        # Queueing a job again would cut its back-off short.
+        active = Job.objects.filter(family=DELIVER.name).exclude(state=FAILED)
+        for target in EventTarget.objects.exclude(name__in=active.values("subject")):
+            if delivery.due(target).exists():
+                enqueue(DELIVER, target.name)
+        done += queued
+        yield Step(done=done, cursor=done)
