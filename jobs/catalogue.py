@@ -41,6 +41,8 @@ class Family:
     steps_per_s: float | None = None
     # How many published and not yet begun jobs may lie in the queue.
     window: int = 256
+    # A long pass frees its worker this often, and stays away longer while encode or repair wait.
+    slice_s: float | None = None
 
     def __post_init__(self) -> None:
         assert self.name.isidentifier(), self.name
@@ -93,6 +95,42 @@ LIFECYCLE = Family(
     name="lifecycle",
     does="Expires objects, versions, delete markers and uploads by lifecycle rules.",
     every_s=max(1, round(config().lifecycle.day_s / 24)),
+)
+SCRUB = Family(
+    name="scrub",
+    does="Verifies every shard on its node, and repairs damage.",
+    subject="drive, version, or nothing",
+    every_s=3600,
+    slice_s=3.0,
+)
+ANTI_ENTROPY = Family(
+    name="anti_entropy",
+    does="Compares each drive's files with the database, and repairs missing shards.",
+    every_s=86_400,
+    slice_s=3.0,
+)
+REBALANCE = Family(
+    name="rebalance",
+    does="Moves shards to restore their spread and to even out drives.",
+    every_s=3600,
+    slice_s=3.0,
+)
+DRAIN = Family(
+    name="drain",
+    does="Moves all shards and journal files off a drive.",
+    subject="drive",
+    slice_s=3.0,
+    window=1,
+)
+RECLAIM = Family(
+    name="reclaim",
+    does="Frees all space that deleted and replaced data still take, on request.",
+    slice_s=3.0,
+)
+SURVEY = Family(
+    name="survey",
+    does="Measures redundancy, space and scrub coverage for metrics.",
+    every_s=300,
 )
 SWEEP_UPLOADS = Family(
     name="sweep_uploads",

@@ -197,10 +197,19 @@ async def trash(stores: Stores, name: JournalName, drives: Iterable[int]) -> Non
             await stores[drive].trash(name)
 
 
-async def mend(stores: Stores, name: JournalName, held: set[int], wanted: Sequence[int]) -> bool:
-    """Copy a file that has too few copies to drives that lack it, from one that verifies."""
+async def mend(
+    stores: Stores,
+    name: JournalName,
+    held: set[int],
+    wanted: Sequence[int],
+    leaving: Iterable[int] = (),
+) -> bool:
+    """Copy a file that has too few copies to drives that lack it, from one that verifies.
+
+    Copies on `leaving` drives are read, but not counted.
+    """
     lacking = [drive for drive in wanted if drive not in held]
-    lacking = lacking[: max(0, COPIES.width - len(held))]
+    lacking = lacking[: max(0, COPIES.width - len(held.difference(leaving)))]
     # What a drive that hangs cannot give would be held against the target.
     for source in sorted(held, key=lambda drive: (stores[drive].is_silent, drive)):
         for target in list(lacking):

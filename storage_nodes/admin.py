@@ -4,15 +4,22 @@ Rows are made by registration and by the store itself; an operator edits a zone'
 weight here. Everything else is observed.
 """
 
-from django import forms
-from django.contrib import admin
+from collections.abc import Iterable
 
-from core.errors import InvalidArgument
-from django_common.admin_base import KeptAdmin, ReadOnlyAdmin
+from django import forms
+from django.contrib import admin, messages
+from django.db.models import QuerySet
+from django.http import HttpRequest
+
+from core.errors import InvalidArgument, InvalidRequest
+from core.wording import counted
+from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from django_common.admin_lists import KnownValues, LongList
+from storage_nodes.cluster import draining
+from storage_nodes.maintenance import checks
 from storage_nodes.models import MOST_WEIGHT, DefaultPolicy, Drive, Node, Zone
 from storage_nodes.policy import OFFERED, group_name
-from storage_nodes.segment_models import RetiredLayout, Segment, SegmentShard
+from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
 
 
 class PolicyFilter(KnownValues):
@@ -43,6 +50,20 @@ class NodeAdmin(KeptAdmin):
     fields = ("name", "zone", "state", "address", "socket", "host", "last_seen", "id")
     readonly_fields = ("id", "name", "state", "address", "socket", "host", "last_seen")
     ordering = ("name",)
+    actions = ("drain",)
+
+    @admin.action(description="Drain all drives", permissions=["change"])
+    def drain(self, request: HttpRequest, chosen: QuerySet[Node]) -> None:
+        _drain(request, [drive for node in chosen for drive in draining.drives_of(node)])
+
+
+def _drain(request: HttpRequest, drives: Iterable[Drive]) -> None:
+    try:
+        jobs = draining.start(drives, actor=actor(request))
+    except InvalidRequest as error:
+        messages.error(request, error.message)
+    else:
+        messages.success(request, f"Draining {counted(len(jobs), 'drive')}.")
 
 
 class _DriveForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is not generic
@@ -82,14 +103,31 @@ class DriveAdmin(KeptAdmin):
         "path",
         "state",
         "draining",
+        "drained_at",
         "reason",
         "size_bytes",
         "free_bytes",
+        "trash_bytes",
         "device",
         "gone_since",
         "last_seen",
     )
     ordering = ("id",)
+    actions = ("drain", "undrain", "scrub")
+
+    @admin.action(description="Drain", permissions=["change"])
+    def drain(self, request: HttpRequest, chosen: QuerySet[Drive]) -> None:
+        _drain(request, chosen)
+
+    @admin.action(description="Stop draining", permissions=["change"])
+    def undrain(self, request: HttpRequest, chosen: QuerySet[Drive]) -> None:
+        draining.stop(chosen, actor=actor(request))
+        messages.success(request, "The drives are no longer draining.")
+
+    @admin.action(description="Scrub now", permissions=["change"])
+    def scrub(self, request: HttpRequest, chosen: QuerySet[Drive]) -> None:
+        jobs = [checks.request(f"drive:{drive.pk}", actor=actor(request)) for drive in chosen]
+        messages.success(request, f"Scrubbing {counted(len(jobs), 'drive')}.")
 
 
 @admin.register(Segment)
@@ -112,6 +150,17 @@ class SegmentShardAdmin(LongList):
     search_help_text = "The id of a segment"
     search_fields = ids = ("segment_id",)
     ordering = ("-id",)
+
+
+@admin.register(SegmentCheck)
+class SegmentCheckAdmin(LongList):
+    """Scrub results."""
+
+    list_display = ("segment_id", "completed", "inconsistent", "drives")
+    list_filter = ("inconsistent",)
+    search_help_text = "The id of a segment"
+    search_fields = ids = ("segment_id",)
+    ordering = ("-segment_id",)
 
 
 @admin.register(RetiredLayout)

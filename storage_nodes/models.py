@@ -7,7 +7,7 @@ Not here: segments and shards (`segment_models`, read and written by SQL only).
 from django.db import models
 from django.db.models import Q
 
-from storage_nodes.segment_models import RetiredLayout, Segment, SegmentShard
+from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
 
 __all__ = [
     "MOST_WEIGHT",
@@ -16,6 +16,7 @@ __all__ = [
     "Node",
     "RetiredLayout",
     "Segment",
+    "SegmentCheck",
     "SegmentShard",
     "Zone",
 ]
@@ -93,9 +94,11 @@ class Drive(models.Model):
     draining = models.BooleanField(
         db_default=False, help_text="Being drained; stays set while the drive is gone or fenced"
     )
+    drained_at = models.DateTimeField(null=True, blank=True)
     reason = models.TextField(db_default="", blank=True, help_text="Why it is gone or fenced")
     size_bytes = models.BigIntegerField(db_default=0)
     free_bytes = models.BigIntegerField(db_default=0)
+    trash_bytes = models.BigIntegerField(db_default=0)
     device = models.BigIntegerField(
         null=True, help_text="st_dev; drives with the same value share a file system"
     )

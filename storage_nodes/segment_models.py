@@ -4,6 +4,8 @@ The data path reads and writes these tables by SQL (`sql/segments.sql`, `segment
 the models exist for migrations and for the operator's eyes.
 """
 
+from datetime import datetime
+
 from django.contrib.postgres.fields import ArrayField
 from django.contrib.postgres.indexes import GinIndex
 from django.db import models
@@ -129,6 +131,28 @@ class SegmentShard(models.Model):
 
     def __str__(self) -> str:
         return f"{self.segment_id}.{self.epoch}.{self.index} {self.state}"
+
+
+class SegmentCheck(models.Model):
+    """When the shards of a segment were last verified, and where they were then."""
+
+    segment_id = models.UUIDField(primary_key=True)
+    epoch = models.IntegerField()
+    drives = ArrayField(models.IntegerField())
+    verified = ArrayField(models.DateTimeField(null=True), help_text="By shard index")
+    completed = models.DateTimeField(null=True, help_text="The last check that reached every node")
+    inconsistent = models.BooleanField(help_text="Parity and data disagree")
+
+    class Meta:
+        db_table = "segment_check"
+
+    def __str__(self) -> str:
+        return str(self.pk)
+
+    def verified_at(self, epoch: int, index: int, drive: int) -> datetime | None:
+        """None for a shard that has been rewritten or moved since."""
+        is_same = epoch == self.epoch and self.drives[index] == drive
+        return self.verified[index] if is_same else None
 
 
 class RetiredLayout(models.Model):

@@ -72,7 +72,7 @@ def collect(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     layouts.pull_back()
     done, seen = 0, cursor or control.last_cursor(COLLECT) or str(UUID(int=0))
-    for part in (_abandoned(), _unnamed(seen), _trash(here, context), _empty(here)):
+    for part in (_abandoned(), _unnamed(seen), trash_due(here, context), _empty(here)):
         for now_seen in part:
             done, seen = done + 1, now_seen or seen
             yield Step(done=done, cursor=seen)
@@ -101,7 +101,7 @@ def _unnamed(seen: str) -> Iterator[str | None]:
             return
 
 
-def _trash(here: Storage, context: Context) -> Iterator[str | None]:
+def trash_due(here: Storage, context: Context) -> Iterator[str | None]:
     until = clock.monotonic() + ROUND_S
     # Nothing is asked of drives that are away: what they hold may be needed when they return.
     retired.put_off_all_on(here.away(), AWAY_S)

@@ -23,7 +23,7 @@ from jobs.step import Step
 from objects.maintenance import rewrite
 from objects.maintenance.rewrite import Sparse
 from storage_nodes.erasure.coded_layout import CodedLayout
-from storage_nodes.maintenance import coded_space, layouts
+from storage_nodes.maintenance import coded_space, copies, layouts
 from storage_nodes.maintenance.gather import Gathering
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import policy
@@ -47,9 +47,10 @@ WORTH_BYTES = 1 << 20
 
 @handles(COMPACT)
 def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
-    """One round, from where the last one ended."""
+    """One round, from where the last one ended; or, on request, a full pass."""
     here = storage()
-    after = UUID(cursor or control.last_cursor(COMPACT) or str(UUID(int=0)))
+    is_full = context.detail.get("full")
+    after = UUID(cursor or (not is_full and control.last_cursor(COMPACT)) or str(UUID(int=0)))
     began = clock.monotonic()
     done = 0
     jobs = config().jobs
@@ -58,13 +59,20 @@ def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             after, PAGE, share=jobs.compact_below, rested_s=jobs.compact_after_s
         )
         before = done
-        for group in _together(sparse):
-            done += _move(group, here, context)
+        for count in merge(sparse, here, context):
+            done += count
             yield Step(done=done, cursor=str(after))
         after = last or UUID(int=0)
         yield Step(done=done, cursor=str(after))
-        if last is None or clock.monotonic() - began > (BUSY_S if done > before else ROUND_S):
+        is_over = clock.monotonic() - began > (BUSY_S if done > before else ROUND_S)
+        if last is None or (is_over and not is_full):
             return
+
+
+def merge(sparse: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
+    """Rewrite these segments; yields how many each new segment has replaced."""
+    for group in _together(sparse):
+        yield _move(group, here, context)
 
 
 def _together(sparse: Sequence[Sparse]) -> Iterator[list[Sparse]]:
@@ -115,14 +123,16 @@ def _move(group: Sequence[Sparse], here: Storage, context: Context) -> int:
 def _take(segment_id: UUID, gathering: Gathering, here: Storage) -> SegmentRow | None:
     """Gather what is named of one segment; None where it cannot be read whole, or has changed."""
     row = layouts.segment(segment_id)
-    if row is None or row.state != "stored":
+    if row is None or row.state not in ("sealed", "stored"):
         return None
     layout = layout_of(row, here)
-    assert isinstance(layout, CodedLayout)
     records, ranges = rewrite.named(row.id).records, rewrite.ranges(row.id)
     bad: dict[int, str] = {}
     try:
-        space = run(coded_space.read(layout, here.stores, bad))
+        if isinstance(layout, CodedLayout):
+            space = run(coded_space.read(layout, here.stores, bad))
+        else:
+            space = run(copies.read(layout, here.stores)).content
         gathering.take(row.id, records, space, ranges)
     except NotEnoughShards:
         for index, state in bad.items():

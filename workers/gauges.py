@@ -13,6 +13,7 @@ from events import delivery
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
+from storage_nodes.cluster import survey
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
@@ -72,6 +73,7 @@ def measure() -> None:
     room = statements.rows(ROOM)
     metrics.drive_size.values = {(str(number),): size for number, size, _ in room}
     metrics.drive_free.values = {(str(number),): free for number, _, free in room}
+    _publish_survey()
     lag_s = statements.rows(ENCODE_LAG)[0][0]
     metrics.encode_lag.set(0.0 if lag_s is None else float(lag_s))
     metrics.journal_lag.set(feed_status.journal_lag_s())
@@ -80,4 +82,17 @@ def measure() -> None:
     metrics.feed_lag.values = {(one.name,): one.lag_s for one in consumers}
     metrics.feed_expired.values = {
         (one.name,): int(one.state == FeedCursor.EXPIRED) for one in consumers
+    }
+
+
+def _publish_survey() -> None:
+    found = survey.latest()
+    if found is None:
+        return
+    metrics.scrub_overdue.set(found["scrub"]["overdue"])
+    metrics.inconsistent_segments.set(found["scrub"]["inconsistent"])
+    tolerance = found["stored"]["tolerance"].items()
+    metrics.stored_tolerance.values = {(name,): n for name, n in tolerance if n is not None}
+    metrics.space_used.values = {
+        (use,): found["space"][f"{use}_bytes"] for use in ("live", "staged", "garbage", "trash")
     }

@@ -99,7 +99,7 @@ def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
     if targets:
         yield Step(done=0, total=total)
         try:
-            restored = run(_restore(shards, targets, here))
+            restored = run(restore(shards, targets, here))
         except NotEnoughShards as why:
             # Nothing was changed; what is lost may come back, with its drive or its node.
             raise NotYet(why.message, after_s=AGAIN_AFTER_S) from why
@@ -206,7 +206,7 @@ def _targets(row: SegmentRow, broken: Collection[int], here: Storage) -> dict[in
     return targets
 
 
-async def _restore(
+async def restore(
     shards: CodedLayout | Copies, targets: Mapping[int, int], here: Storage
 ) -> Restored:
     """Write the shards. A damaged one keeps its name until its whole and durable successor takes

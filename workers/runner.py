@@ -22,7 +22,7 @@ from core.request_context import RequestContext, acting_as
 from jobs.lease import Lease
 from jobs.models import CANCELLED, DONE
 from jobs.step import GiveUp, NotYet, Step
-from workers import stopping
+from workers import pacing, stopping
 from workers.context import Context
 from workers.registry import handler_of
 from workers.renewal import renewals
@@ -100,7 +100,7 @@ class _Run:
             return _if(lease.fail(_told(why)), "failed")
         if ended in (DONE, CANCELLED):
             return _if(lease.finish(ended), ended)
-        return _if(lease.release(forgive=True), ended)
+        return _if(lease.release(after_s=pacing.pause_s(lease.family), forgive=True), ended)
 
     def _steps(self) -> str:
         handler = handler_of(self.lease.family.name)
@@ -142,7 +142,8 @@ class _Run:
         lease = self.lease
         lease.check()
         # Without a cursor the job would start over, and never end if one slice is too short for it.
-        is_over = step.cursor is not None and now - self.started >= self.pace.slice_s
+        slice_s = min(self.pace.slice_s, lease.family.slice_s or self.pace.slice_s)
+        is_over = step.cursor is not None and now - self.started >= slice_s
         if lease.cancelled:
             ended = CANCELLED
         elif lease.paused or lease.family_paused:

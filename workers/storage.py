@@ -15,13 +15,17 @@ from uuid import UUID
 
 from core.config import config
 from core.db.pools import Lanes
+from core.errors import NodeUnreachable
 from core.io import bridge
 from core.io.malloc import keep_freed_buffers
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.cluster.placement import Candidate
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance.verify.shard import Expected, Verdict
 from storage_nodes.node import keyfile
 from storage_nodes.stores.base import ShardStore
+from storage_nodes.stores.verifier import Verifier
 
 Result = TypeVar("Result")
 
@@ -72,6 +76,9 @@ class Storage(Protocol):
     def away(self) -> Collection[int]:
         """Drives that cannot be asked, and may come back."""
 
+    async def verify(self, drive: int, name: ShardName, expected: Expected) -> Verdict:
+        """Have the drive's node verify a shard."""
+
 
 class ClusterStorage:
     """The real one."""
@@ -79,7 +86,9 @@ class ClusterStorage:
     def __init__(self) -> None:
         keep_freed_buffers()
         current = config()
-        self.cluster = keyfile.load(current.nodes.key_file).cluster
+        key = keyfile.load(current.nodes.key_file)
+        self.cluster = key.cluster
+        self._verifier = Verifier(key.secret, current.jobs.drive_timeout_s)
         self.stores: dict[int, ShardStore] = {}
         self.avoided = Avoided(AVOID_S)
         lanes = Lanes(current.database, lookup=1, commit=1, waiting=1, misc=1, name="worker")
@@ -113,6 +122,12 @@ class ClusterStorage:
 
     def away(self) -> Collection[int]:
         return [drive for drive in self._inventory.drives if self.is_lost(drive)]
+
+    async def verify(self, drive: int, name: ShardName, expected: Expected) -> Verdict:
+        view = self._inventory.drives.get(drive)
+        if view is None or view.node_state != "up":
+            raise NodeUnreachable("The drive's node is down.")
+        return await self._verifier.verify(view.address, view.uuid, name, expected)
 
     def _is_silent(self, drive: int) -> bool:
         return drive in self.stores and self.stores[drive].is_silent

@@ -1,4 +1,4 @@
-"""New coded segments for bytes that background work has gathered from others.
+"""New segments for bytes that background work has gathered from others.
 
 Here: which drives get them, writing them, and having the extents follow. Not here: which segments
 are gathered, and when (`encode`, `compact`).
@@ -17,7 +17,10 @@ from core.failpoints import declare
 from objects.maintenance import rewrite
 from storage_nodes.cluster.placement import place
 from storage_nodes.erasure.coded_layout import CodedLayout
-from storage_nodes.maintenance import encoder, layouts
+from storage_nodes.formats.shard_file import ShardHeader
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import encoder, layouts, rebuild
+from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.gather import Gathering
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy
@@ -55,22 +58,26 @@ def move(
     them is not what was read any more, and nothing has changed.
     """
     target, owner = gathering.target, f"job {context.job_id}"
-    cell_size, size = config().coding.cell_size, len(gathering.content)
+    cell_size = config().coding.cell_size if wanted.layout == "coded" else None
+    size = len(gathering.content)
     layouts.open_target(
         target, wanted.name, owner=owner, drives=drives, cell_size=cell_size, size=size
     )
-    layout = CodedLayout(
-        cluster=here.cluster,
-        segment=target,
-        epoch=1,
-        policy=wanted,
-        cell_size=cell_size,
-        size=size,
-        drives=drives,
-    )
     moved = False
     try:
-        run(encoder.write(layout, gathering.content, here.stores, purpose))
+        if cell_size is None:
+            run(_write_copies(gathering, drives, here, purpose))
+        else:
+            layout = CodedLayout(
+                cluster=here.cluster,
+                segment=target,
+                epoch=1,
+                policy=wanted,
+                cell_size=cell_size,
+                size=size,
+                drives=drives,
+            )
+            run(encoder.write(layout, gathering.content, here.stores, purpose))
         GATHERED.hit()
         context.check()
         moved = rewrite.move(sources, target, gathering.moved, config().jobs.grace_s)
@@ -78,3 +85,17 @@ def move(
         if not moved:
             layouts.give_up_target(target, owner)
     return moved
+
+
+async def _write_copies(
+    gathering: Gathering, drives: Sequence[int], here: Storage, purpose: Purpose
+) -> None:
+    content, moved = gathering.content, gathering.moved
+    records = list(zip(moved.after, moved.lengths, strict=True))
+    copies = Copies(
+        segment=gathering.target, epoch=1, drives=drives, size=len(content), records=records
+    )
+    for index, drive in enumerate(drives):
+        name = ShardName(gathering.target, 1, index)
+        header = ShardHeader.of_copy(here.cluster, name, len(drives))
+        await rebuild.restore_copy(copies, content, header, here.stores[drive], purpose=purpose)

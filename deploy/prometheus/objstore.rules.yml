@@ -113,6 +113,30 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Change feed consumer {{ $labels.consumer }} must resync and has not started."}
 
+      - alert: ObjstoreScrubOverdue
+        expr: max(objstore_scrub_overdue_segments) > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations: {summary: "Some segments were not verified within the scrub period."}
+
+      - alert: ObjstoreStripeInconsistent
+        expr: max(objstore_inconsistent_segments) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "Parity and data of a segment disagree and could not be repaired."}
+
+      - alert: ObjstoreDataUnreadable
+        expr: min(objstore_stored_tolerance) < 0
+        for: 10m
+        labels: {severity: critical}
+        annotations: {summary: "Some stored data has too few readable shards."}
+
+      - alert: ObjstoreToleranceReduced
+        expr: max by (domain) (objstore_stored_tolerance) == 0 and max by (domain) (max_over_time(objstore_stored_tolerance[7d])) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "Stored data no longer survives the loss of one of its {{ $labels.domain }}."}
+
       - alert: ObjstoreJobsFailed
         expr: max by (family) (objstore_jobs{state="failed"}) > 0
         labels: {severity: warning}

@@ -70,7 +70,7 @@ def counted(segment_ids: Sequence[UUID]) -> dict[UUID, int]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sparse:
-    """A coded segment of which little is still named."""
+    """A segment of which little is still named."""
 
     id: UUID
     policy: str
@@ -82,7 +82,7 @@ class Sparse:
 def sparse(
     after: UUID, limit: int, *, share: float, rested_s: float
 ) -> tuple[UUID | None, list[Sparse]]:
-    """Of the next `limit` coded segments behind `after` that have not changed for a while: the last
+    """Of the next `limit` segments behind `after` that have not changed for a while: the last
     of them, and those of which less than this share is named, but something.
     """
     asked = "SELECT * FROM named_bytes(%s, make_interval(secs => %s), %s)"

@@ -58,8 +58,8 @@ BEGIN
 END
 $$;
 
--- named_bytes: the next `most` coded segments behind `after` that have rested for a while, and how many of
--- their bytes are still named. Uploads that wrote into one together commit one after the other.
+-- named_bytes: the next `most` segments in their final layout behind `after` that have rested for a while, and how
+-- many of their bytes are still named. Uploads that wrote into one together commit one after the other.
 -- What several extents name counts once where the extents are alike: an estimate, which picks candidates.
 CREATE OR REPLACE FUNCTION named_bytes(after uuid, rested interval, most integer)
 RETURNS TABLE (id uuid, storage_policy text, size bigint, named bigint)
@@ -70,7 +70,8 @@ LANGUAGE sql STABLE SET enable_seqscan = off AS $$
                            coalesce(segment_record_length(e.record_size), e.length) AS bytes
                       FROM extent e WHERE e.segment_id = s.id) AS each)
       FROM segment s
-     WHERE s.id > after AND s.state = 'stored' AND s.changed < clock_timestamp() - rested
+     WHERE s.id > after AND s.changed < clock_timestamp() - rested
+       AND (s.state = 'stored' OR (s.state = 'sealed' AND starts_with(s.storage_policy, 'rep-')))
      ORDER BY s.id LIMIT most
 $$;
 

@@ -15,6 +15,7 @@ from core.config import Config
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
 from storage_nodes.cluster import default_policy, registration
 from storage_nodes.models import Drive
+from storage_nodes.node import added_drives
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import DriveRefused, read_identity
 from storage_nodes.node.keyfile import load_or_create
@@ -81,7 +82,8 @@ def _drive_ids(paths: Sequence[Path], config: Config) -> Iterator[UUID]:
 def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
     # A drive is named by its old path or, at a new mount point, found by its identity.
     moved = Drive.objects.filter(uuid__in=list(_drive_ids(paths, config)))
-    if omitted := _paths_in_use() - set(paths) - {Path(drive.path) for drive in moved}:
+    served = {*paths, *added_drives.of_home(config.home)}
+    if omitted := _paths_in_use() - served - {Path(drive.path) for drive in moved}:
         raise CommandError(
             f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or"
             " none; to remove one, run `objstore drive remove` first."

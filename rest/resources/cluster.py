@@ -16,12 +16,15 @@ from rest.pagination import (
     page_of,
     paginate,
 )
+from rest.resources.jobs import JobSerializer
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
-from storage_nodes.cluster import drives
+from storage_nodes.cluster import draining, drives, expansion, space
 from storage_nodes.cluster.status import drive_line, status
+from storage_nodes.maintenance import checks
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
+from storage_nodes.policy import DEFAULT_GROUP
 
 _NODES = Node.objects.select_related("zone")
 _DRIVES = Drive.objects.select_related("node__zone")
@@ -53,6 +56,8 @@ class DriveSerializer(serializers.ModelSerializer[Drive]):
             "weight",
             "size_bytes",
             "free_bytes",
+            "trash_bytes",
+            "drained_at",
         )
 
     def to_representation(self, instance: Drive) -> dict[str, Any]:
@@ -68,6 +73,16 @@ class DriveQuery(PageQuery):
 class DriveChangeSerializer(Shape):
     weight = serializers.FloatField(min_value=0, max_value=MOST_WEIGHT, required=False)
     group = serializers.CharField(required=False)
+
+
+class NewDriveSerializer(Shape):
+    path = serializers.CharField(max_length=4096, help_text="An empty directory.")
+    node = serializers.CharField(required=False)
+    group = serializers.CharField(default=DEFAULT_GROUP)
+
+
+class DrainJobsSerializer(Shape):
+    jobs = JobSerializer(many=True)
 
 
 class RemovalQuery(Shape):
@@ -107,6 +122,18 @@ class DriveListView(ApiView):
         rows = filtered(_DRIVES, query, node="node__name", state="state", group="group")
         return paginate(rows, DriveSerializer, query)
 
+    @extend_schema(request=NewDriveSerializer, responses={201: DriveSerializer})
+    def post(self, request: Request) -> Response:
+        """Add a drive to a node on the console's own host."""
+        given = self.body(NewDriveSerializer)
+        drive = expansion.add_drive(
+            given["path"],
+            node_name=given.get("node"),
+            group=given["group"],
+            actor=self.identity.actor,
+        )
+        return Response(drive_line(_DRIVES.get(pk=drive.pk)), status=201)
+
 
 @route("drives/<int:drive_id>")
 class DriveView(ApiView):
@@ -127,7 +154,7 @@ class DriveView(ApiView):
 
     @extend_schema(parameters=[RemovalQuery], responses={204: None})
     def delete(self, request: Request, drive_id: int) -> Response:
-        """Permanently remove a drive that is gone."""
+        """Permanently remove a drive that is drained or gone."""
         force = self.query(RemovalQuery)["force"]
         drives.remove(_DRIVES.get(pk=drive_id), force=force, actor=self.identity.actor)
         return Response(status=204)
@@ -140,3 +167,50 @@ class DriveFenceView(ApiView):
         """Make a fenced drive writable again."""
         drives.clear_fence(_DRIVES.get(pk=drive_id), actor=self.identity.actor)
         return Response(drive_line(_DRIVES.get(pk=drive_id)))
+
+
+@route("drives/<int:drive_id>/drain")
+class DriveDrainView(ApiView):
+    @extend_schema(request=None, responses={202: JobSerializer})
+    def post(self, request: Request, drive_id: int) -> Response:
+        """Move all data off the drive."""
+        [job] = draining.start([_DRIVES.get(pk=drive_id)], actor=self.identity.actor)
+        return Response(JobSerializer(job).data, status=202)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, drive_id: int) -> Response:
+        """Put the drive back into service."""
+        draining.stop([_DRIVES.get(pk=drive_id)], actor=self.identity.actor)
+        return Response(status=204)
+
+
+@route("nodes/<str:node>/drain")
+class NodeDrainView(ApiView):
+    @extend_schema(request=None, responses={202: DrainJobsSerializer})
+    def post(self, request: Request, node: str) -> Response:
+        """Move all data off the node's drives."""
+        jobs = draining.start(draining.drives_of(_NODES.get(name=node)), actor=self.identity.actor)
+        return Response({"jobs": [JobSerializer(job).data for job in jobs]}, status=202)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, node: str) -> Response:
+        """Put the node's drives back into service."""
+        draining.stop(draining.drives_of(_NODES.get(name=node)), actor=self.identity.actor)
+        return Response(status=204)
+
+
+@route("drives/<int:drive_id>/scrub")
+class DriveScrubView(ApiView):
+    @extend_schema(request=None, responses={202: JobSerializer})
+    def post(self, request: Request, drive_id: int) -> Response:
+        """Verify the segments that have a shard on the drive."""
+        job = checks.request(f"drive:{_DRIVES.get(pk=drive_id).pk}", actor=self.identity.actor)
+        return Response(JobSerializer(job).data, status=202)
+
+
+@route("cluster/reclaim")
+class ClusterReclaimView(ApiView):
+    @extend_schema(request=None, responses={202: JobSerializer})
+    def post(self, request: Request) -> Response:
+        """Free all reclaimable space and empty the trash."""
+        return Response(JobSerializer(space.reclaim(actor=self.identity.actor)).data, status=202)

@@ -15,7 +15,7 @@ def is_full(
     """
     working = [drive for drive in drives if drive.can_take(0) and drive.size_bytes]
     # Drives on one file system share its free space.
-    slots = {drive.disk: drive.free_bytes // segment_size for drive in working}
+    slots = {drive.disk: drive.available_bytes // segment_size for drive in working}
     candidates = Counter(drive.disk for drive in working if drive.id not in refused)
     fitting = sum(min(count, slots[disk]) for disk, count in candidates.items())
     return fitting < copies <= len(working)

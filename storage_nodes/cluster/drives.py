@@ -7,7 +7,7 @@ from django.db import transaction
 from core.config import config
 from core.errors import InvalidArgument, InvalidRequest, OperationAborted
 from core.wording import counted
-from storage_nodes.cluster import redundancy
+from storage_nodes.cluster import draining, redundancy
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node.keyfile import load
 from storage_nodes.policy import group_name
@@ -16,7 +16,7 @@ from tenants import audit
 
 
 def set_weight(drive: Drive, weight: float, *, actor: str) -> None:
-    """Set the drive's share of new data; 0 gives it none."""
+    """Set the drive's share of data relative to its capacity; 0 gives it no new data."""
     if not 0 <= weight <= MOST_WEIGHT:
         raise InvalidArgument(f"A weight must be between 0 and {MOST_WEIGHT}.")
     with transaction.atomic():
@@ -62,8 +62,17 @@ def _refuse_to_remove(drive: Drive, *, never_returns: bool) -> None:
     only = "Only a drive that is gone can be removed; this one"
     if drive.state == Drive.State.REMOVED:
         raise InvalidRequest(f"{only} is removed already.")
+    if draining.is_drained(drive):
+        return
+    if drive.state == Drive.State.DRAINING and not is_down:
+        raise InvalidRequest(
+            f"The drive is not empty yet: run `objstore drive drain {drive.pk} --wait`."
+        )
     if drive.state != Drive.State.FENCED and not is_down:
-        raise InvalidRequest(f"{only} is {drive.state}: unmount it first (umount -l {drive.path}).")
+        raise InvalidRequest(
+            f"{only} is {drive.state}: unmount it first (umount -l {drive.path})."
+            f" If it still works, run `objstore drive drain {drive.pk}` instead."
+        )
     if not never_returns:
         why = "is on a node that is down" if is_down else "is fenced"
         raise InvalidRequest(f"{only} {why}: use --force if it will never come back.")

@@ -55,6 +55,13 @@ _DOWN = "UPDATE node SET state = 'down' WHERE id = %s AND state <> 'down' RETURN
 _GONE = "SELECT drives_gone(%s, %s)"
 _OWE = "SELECT owe_repairs(%s, %s)"
 _LOST = "SELECT id FROM drive WHERE state IN ('gone', 'removed')"
+_TOPOLOGY = """
+    SELECT d.id, d.weight, d.group_name, n.id, n.zone_id
+      FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state = 'active' AND n.state = 'up'
+"""
+_REBALANCE = """
+    SELECT owe('rebalance', '', 0, NULL, '{"full": true}') WHERE EXISTS (SELECT FROM segment)
+"""
 _LEAST = UUID(int=0)
 
 
@@ -81,6 +88,7 @@ class Health:
         self._seen_before: dict[UUID, datetime | None] = {}  # `last_seen` when the silence began
         self._is_deaf = False
         self._lost: set[int] = set()  # drives given up, here or by an operator
+        self._topology: set[tuple[Any, ...]] = set()
         self._owe_at = 0.0
         self._owe_after: UUID | None = None  # the segment up to which repairs are owed; None: all
 
@@ -105,6 +113,10 @@ class Health:
             self._owe_after = _LEAST if lost else None
         self._lost = lost
         await self._owe_repairs()
+        topology = set(await self._lanes.fetch(MISC, _TOPOLOGY))
+        if topology - self._topology:
+            await self._lanes.fetch(MISC, _REBALANCE, writes=True)
+        self._topology = topology
 
     async def close(self) -> None:
         for node in self._nodes.values():

@@ -34,7 +34,7 @@ _PROBE_S = 3.0
 
 DRIVES = """
     SELECT d.id, d.uuid, d.state, d.weight, d.size_bytes, d.free_bytes, d.device,
-           n.id, n.zone_id, n.address, n.socket, n.host, n.state, d.group_name
+           n.id, n.zone_id, n.address, n.socket, n.host, n.state, d.group_name, d.trash_bytes
       FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state <> 'removed' ORDER BY d.id
 """
 TAKERS = """
@@ -61,6 +61,12 @@ class DriveView:
     host: str
     node_state: str
     group: str
+    trash_bytes: int
+
+    @property
+    def available_bytes(self) -> int:
+        """The node purges its trash for a write that needs the space."""
+        return self.free_bytes + self.trash_bytes
 
     @property
     def disk(self) -> tuple[str, int]:
@@ -73,7 +79,7 @@ class DriveView:
             self.state == "active"
             and self.node_state == "up"
             and self.weight > 0
-            and self.free_bytes >= segment_size
+            and self.available_bytes >= segment_size
         )
 
 

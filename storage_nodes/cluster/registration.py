@@ -74,13 +74,13 @@ def register_node(
     identities = {
         path: _identity(path, cluster, may_format=str(path) not in known) for path in paths
     }
-    _refuse_unknown_data(identities)
+    refuse_unknown_data(identities)
     if must_exist:
-        _refuse_removed(identities)
+        refuse_removed(identities)
     with transaction.atomic():
         node = _node_row(zone, name, address, socket)
         rows = {
-            str(path): _drive_row(node, path, identity.drive, group).id
+            str(path): drive_row(node, path, identity.drive, group).id
             for path, identity in identities.items()
             if identity is not None
         }
@@ -134,7 +134,7 @@ def _identity(path: Path, cluster: UUID, *, may_format: bool) -> Identity | None
         raise ConfigurationError(f"{path} cannot be a drive: {error.strerror}.") from None
 
 
-def _refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
+def refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
     """A lost database was replaced by an empty one, most likely. One that knows other drives of the
     node is merely younger than the drive, as after a rebuild.
     """
@@ -150,7 +150,7 @@ def _refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
             )
 
 
-def _refuse_removed(identities: Mapping[Path, Identity | None]) -> None:
+def refuse_removed(identities: Mapping[Path, Identity | None]) -> None:
     """It would stay idle: its shards have been put back elsewhere."""
     found = {identity.drive: path for path, identity in identities.items() if identity is not None}
     removed = Drive.objects.filter(uuid__in=list(found), state=Drive.State.REMOVED).first()
@@ -177,7 +177,7 @@ def _node_row(zone: str, name: str, address: str, socket: Path | None) -> Node:
     return node
 
 
-def _drive_row(node: Node, path: Path, uuid: UUID, group: str) -> Drive:
+def drive_row(node: Node, path: Path, uuid: UUID, group: str) -> Drive:
     """The row of a drive that is in place; a removed one is not brought back."""
     found = os.statvfs(path)
     said = {

@@ -17,7 +17,7 @@ from core.config import config
 from core.db.standbys import STANDBYS, Standbys
 from django_common import statements
 from jobs import feed_status
-from storage_nodes.cluster import default_policy
+from storage_nodes.cluster import default_policy, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.placement import in_group
@@ -59,6 +59,7 @@ def status() -> dict[str, Any]:
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),
         "segments": _segments(),
+        **survey.measure(),
         "observed": _observed(),
         "groups": _groups(views, default),
         "zones": _zones(drives, views),
@@ -80,6 +81,8 @@ def drive_line(drive: Drive) -> dict[str, Any]:
         "weight": drive.weight,
         "size_bytes": drive.size_bytes,
         "free_bytes": drive.free_bytes,
+        "trash_bytes": drive.trash_bytes,
+        "drained_at": drive.drained_at,
         "uuid": str(drive.uuid),
         "reason": "Unreachable: its node is down." if is_silent else drive.reason,
     }

@@ -14,7 +14,7 @@ def status_page(found: dict[str, Any]) -> str:
         f"Cluster {found['cluster']}",
         "",
         *([_FULL] if found["full"] else []),
-        *_stored(found["segments"]),
+        *_stored(found["segments"], found["stored"]["tolerance"]),
         *_promise(found),
         *_contents(found),
         *_feed(found["feed"]),
@@ -32,17 +32,30 @@ def status_page(found: dict[str, Any]) -> str:
 
 def drive_row(drive: dict[str, Any]) -> dict[str, Any]:
     """One drive's line in a table."""
-    return _readable(_without(drive, "uuid"))
+    if drive["drained_at"] and drive["state"] == "draining":
+        drive = drive | {"reason": "Drained: it can be removed."}
+    return _readable(_without(drive, "uuid", "trash_bytes", "drained_at"))
 
 
-def _stored(segments: dict[str, Any]) -> list[str]:
+def _stored(segments: dict[str, Any], tolerance: dict[str, Any]) -> list[str]:
     """What the data there are still bear; those of the last moments are told of by the promise."""
     unreadable, spare = segments["unreadable"], segments["spare_drives"]
     if unreadable:
         return [f"{counted(unreadable, 'segment')} cannot be read now: too many drives are down."]
     if spare is None:
         return []
-    return [f"Existing data survives the loss of {counted(spare, 'more drive')}."]
+    nodes, zones = (max(0, tolerance[name] or 0) for name in ("nodes", "zones"))
+    return [
+        f"Existing data survives the loss of {counted(spare, 'more drive')},"
+        f" {counted(nodes, 'node')} or {counted(zones, 'zone')}."
+    ]
+
+
+def space_line(space: dict[str, Any]) -> str:
+    """What takes the space on the drives."""
+    uses = ("live", "staged", "garbage", "trash")
+    sizes = ", ".join(f"{size_text(space[f'{use}_bytes'])} {use}" for use in uses)
+    return f"On the drives{' (estimated)' if space['estimated'] else ''}: {sizes}."
 
 
 def _promise(found: dict[str, Any]) -> list[str]:
@@ -83,6 +96,9 @@ def _contents(found: dict[str, Any]) -> list[str]:
         f" {size_text(capacity['free_bytes'])} free above the reserve.",
         f"{counted(count, 'segment')}, {segments['degraded']} degraded"
         + (f", {silent} of them with shards on a node that is down." if silent else "."),
+        space_line(found["space"]),
+        "Scrub: {verified} of {segments} segments verified, {overdue} overdue,"
+        " {inconsistent} inconsistent.".format(**found["scrub"]),
     ]
     if not found["observed"]["fresh"]:
         lines.append("Node states below may be outdated. Check that the dispatcher is running.")

@@ -59,7 +59,8 @@ def tolerance(drives: Sequence[Placed], policy: StoragePolicy) -> Tolerance:
 
     def survived(unit: Callable[[Placed], Hashable]) -> int:
         return min(
-            _losses(Counter(unit(by_id[one]) for one in placed), spare) for placed in placements
+            losses_survived(Counter(unit(by_id[one]) for one in placed), spare)
+            for placed in placements
         )
 
     kinds = {
@@ -79,7 +80,7 @@ def tolerance(drives: Sequence[Placed], policy: StoragePolicy) -> Tolerance:
     )
 
 
-def _losses(held: Counter[Hashable], spare: int) -> int:
+def losses_survived(held: Counter[Hashable], spare: int) -> int:
     """How many units may be lost, the fullest first, while `spare` shards suffice."""
     survived = 0
     for count in sorted(held.values(), reverse=True):

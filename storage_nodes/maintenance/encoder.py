@@ -8,6 +8,7 @@ block by block, and the data was decoded from parity as well. When it raises, no
 the files, and whoever announced them beforehand owes their removal.
 """
 
+import asyncio
 import random
 from collections.abc import Mapping, Sequence
 
@@ -48,15 +49,23 @@ async def write(
     code = coder(layout.policy.needed, layout.policy.parity)
     cells = _cells(space, striping)
     parity = _parity(cells, code)
-    footers = []
-    for index, drive in enumerate(layout.drives):
+    footers: dict[int, ShardFooter] = {}
+
+    async def publish(index: int) -> None:
         source, place = (cells, index) if index < code.needed else (parity, index - code.needed)
         column = [stripe[place] for stripe in source]
-        footers.append(await _publish(layout, index, column, len(space), stores[drive], purpose))
-        if index == layout.policy.width // 2:
+        store = stores[layout.drives[index]]
+        footers[index] = await _publish(layout, index, column, len(space), store, purpose)
+        if len(footers) == layout.policy.width // 2 + 1:
             await SOME_SHARDS.reach()
+
+    # Every write ends before an error is raised: none may publish after the attempt is given up.
+    indexes = range(layout.policy.width)
+    for error in await asyncio.gather(*map(publish, indexes), return_exceptions=True):
+        if error is not None:
+            raise error
     await ALL_SHARDS.reach()
-    await verify(layout, footers, stores)
+    await verify(layout, [footers[index] for index in indexes], stores)
 
 
 def _cells(space: Buffer, striping: Striping) -> list[list[Buffer]]:

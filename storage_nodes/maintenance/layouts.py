@@ -6,7 +6,7 @@ Every change is a compare-and-set in a SQL function (`sql/rewrites.sql`); false 
 no longer what the caller read, and nothing was changed.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -42,10 +42,19 @@ class SegmentRow:
         """What its present layout is held to: the policy's, or those until it is coded."""
         return policy(self.policy) if self.layout == "coded" else policy(self.policy).staged()
 
+    @property
+    def shard_bytes(self) -> int:
+        """The approximate size of each shard or copy."""
+        return self.size // self.rules.needed
+
     def is_where(self, other: "SegmentRow") -> bool:
         """Is that the same layout on the same drives?"""
         return (self.epoch, self.layout, self.drives) == (other.epoch, other.layout, other.drives)
 
+
+# SQL over `segment`: those that can be verified and moved, and `needed` of their present layout.
+AT_REST = "state IN ('sealed', 'stored')"
+NEEDED = "CASE WHEN layout = 'coded' THEN split_part(storage_policy, '-', 2)::integer ELSE 1 END"
 
 _COLUMNS = (
     "id, storage_policy, layout, state, epoch, size, drives, cell_size, confirmed, sealed_at,"
@@ -73,6 +82,31 @@ def segments(condition: str, *params: Any) -> list[SegmentRow]:
     """The segments for which an SQL condition holds; it may go on with an order and a limit."""
     rows = statements.rows(f"SELECT {_COLUMNS} FROM segment WHERE {condition}", *params)
     return [_segment(row) for row in rows]
+
+
+def count(condition: str, *params: Any) -> int:
+    """The number of segments for which an SQL condition holds."""
+    return int(statements.one(f"SELECT count(*) FROM segment WHERE {condition}", *params))
+
+
+def walk(after: str | None, condition: str, *params: Any) -> Iterator[SegmentRow]:
+    """The segments after an id for which an SQL condition holds, read a page at a time."""
+    last = UUID(after) if after else UUID(int=0)
+    while page := segments(f"id > %s AND {condition} ORDER BY id LIMIT 200", last, *params):
+        yield from page
+        last = page[-1].id
+
+
+def seal_open(condition: str, *params: Any) -> int:
+    """Seal open packs early; how many. A refused write is repeated in its gateway's spare pack,
+    so that one is left for the next call.
+    """
+    packs = statements.rows(
+        "SELECT DISTINCT ON (owner, storage_policy) id, epoch FROM segment"
+        f" WHERE state = 'open' AND {condition} ORDER BY owner, storage_policy, id",
+        *params,
+    )
+    return sum(seal(*pack) for pack in packs)
 
 
 def small_sealed(policy: str, below_bytes: int, limit: int) -> list[SegmentRow]:
@@ -135,21 +169,25 @@ def open_target(
     *,
     owner: str,
     drives: Sequence[int],
-    cell_size: int,
+    cell_size: int | None,
     size: int,
 ) -> None:
-    """A coded segment that small ones are gathered into; dead by itself if nobody finishes it."""
+    """A segment that others are gathered into, replicated if it has no `cell_size`; dead by itself
+    if nobody finishes it.
+    """
     statements.rows(
         "INSERT INTO segment (id, storage_policy, layout, state, epoch, owner, lease_until, drives,"
-        " cell_size, size) VALUES (%s, %s, 'coded', 'writing', 1, %s,"
-        " clock_timestamp() + make_interval(secs => %s), %s, %s, %s) RETURNING id",
+        " cell_size, size, confirmed) VALUES (%s, %s, %s, 'writing', 1, %s,"
+        " clock_timestamp() + make_interval(secs => %s), %s, %s, %s, %s) RETURNING id",
         segment_id,
         policy,
+        "coded" if cell_size else "replicated",
         owner,
         INTENT_S,
         list(drives),
         cell_size,
         size,
+        None if cell_size else [size] * len(drives),
     )
 
 

@@ -10,6 +10,7 @@ keeps its name until its whole and durable successor takes it over, in one step 
 """
 
 from collections.abc import AsyncIterator, Collection, Mapping
+from contextlib import AsyncExitStack
 
 from xxhash import xxh3_128
 
@@ -31,7 +32,7 @@ from storage_nodes.formats.shard_file import (
 )
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import copies
-from storage_nodes.stores.base import ShardFile, ShardReader, ShardStore
+from storage_nodes.stores.base import Purpose, ShardFile, ShardReader, ShardStore
 
 PIECE = 1 << 20
 
@@ -184,6 +185,34 @@ async def restore(
     return {index: why for index, why in sources.bad.items() if index not in targets}
 
 
+async def copy_shard(
+    coded: CodedLayout, index: int, source: ShardStore, target: ShardStore
+) -> None:
+    """Copy a shard to another drive, verifying it on the way and after it is published."""
+    name, length = coded.name(index), coded.shard_length
+    async with AsyncExitStack() as stack:
+        reader = await source.open(name)
+        stack.push_async_callback(reader.close)
+        footer = await read_frame(coded, index, reader)
+        header = coded.header(index).pack()
+        file = await target.create(name, purpose="shard", size_bytes=reader.size, header=header)
+        try:
+            sums = BlockSums(name)
+            for start in range(0, length, PIECE):
+                piece = await reader.read(HEADER_SIZE + start, min(PIECE, length - start))
+                sums.update(piece)
+                await file.write(HEADER_SIZE + start, [piece])
+            if sums.footer(coded.size) != footer:
+                raise ShardCorrupt("The shard to be copied failed verification.", shard=name)
+            await file.write(HEADER_SIZE + length, [footer.pack(name)], sync=True)
+            await file.publish(replace=await target.stat(name) is not None)
+        except BaseException:
+            await file.abandon()
+            raise
+    if not await is_whole(coded, index, target):
+        raise ShardCorrupt("The copied shard failed verification.", shard=name)
+
+
 async def is_whole(coded: CodedLayout, index: int, store: ShardStore) -> bool:
     """Does the shard's every block verify on that drive?"""
     try:
@@ -216,13 +245,14 @@ async def restore_copy(
     store: ShardStore,
     *,
     is_in_the_way: bool = False,
+    purpose: Purpose = "shard",
 ) -> None:
     """Write one copy of a replicated segment anew, from a verified address space.
 
     A file of its name that `is_in_the_way` goes to trash when the new one has the name.
     """
     size = HEADER_SIZE + len(space)
-    file = await store.create(header.name, purpose="shard", size_bytes=size, header=header.pack())
+    file = await store.create(header.name, purpose=purpose, size_bytes=size, header=header.pack())
     try:
         view = memoryview(space)
         for start in range(0, len(view), PIECE):

@@ -16,6 +16,7 @@ from aiohttp import web
 
 from core.config import Config
 from core.errors import ConfigurationError
+from storage_nodes.node import added_drives
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from storage_nodes.node.http_door import HttpDoor
@@ -50,7 +51,8 @@ async def run(options: NodeOptions, config: Config) -> None:
     key = load(options.key_file)
     options.state.mkdir(parents=True, exist_ok=True)
     slots = Slots(
-        options.drives,
+        options.drives
+        + [path for path in added_drives.read(options.state) if path not in options.drives],
         key.cluster,
         limits=_limits(config),
         state=options.state,

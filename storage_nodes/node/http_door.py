@@ -9,7 +9,9 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Any, TypeVar
+from urllib.parse import quote
 from uuid import UUID
 
 import orjson
@@ -24,7 +26,8 @@ from core.errors import (
     StoreError,
 )
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
-from storage_nodes.node import capability
+from storage_nodes.maintenance.verify.shard import Expected
+from storage_nodes.node import capability, scrub
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.host import this_host
@@ -61,6 +64,7 @@ class HttpDoor:
             [
                 web.get("/health", self._health),
                 web.get("/drives", self._drives),
+                web.post("/drives", self._attach),
                 web.get(f"{drive}/space", self._space),
                 web.post(f"{drive}/clear_fence", self._clear_fence),
                 web.post(f"{drive}/empty_trash", self._empty_trash),
@@ -68,6 +72,7 @@ class HttpDoor:
                 web.get(f"{drive}/journal", self._journal),
                 web.get(drive + shard, self._read, allow_head=False),
                 web.get(f"{drive}{shard}/stat", self._stat),
+                web.post(f"{drive}{shard}/verify", self._verify),
                 web.post(f"{drive}{shard}/trash", self._trash),
                 web.post(f"{drive}{shard}/restore", self._restore),
                 web.post(f"{drive}{shard}/report_error", self._report_error),
@@ -101,6 +106,12 @@ class HttpDoor:
         self._check(request, "drives", self._node, None)
         drives = [slot.describe() for slot in self._slots.slots]
         return _json({"node": self._node, "host": this_host(), "drives": drives})
+
+    async def _attach(self, request: web.Request) -> web.Response:
+        path = request.query["path"]
+        self._check(request, "attach", f"{self._node}{quote(path)}", None)
+        slot = await asyncio.to_thread(self._slots.attach, Path(path))
+        return _json(slot.describe())
 
     # -- one drive ----------------------------------------------------------------------------
 
@@ -157,6 +168,15 @@ class HttpDoor:
         slot = self._allowed(request, "stat", name)
         found = await _in_drive(slot, lambda drive: drive.stat(name))
         return _json(found.told() if found else None)
+
+    async def _verify(self, request: web.Request) -> web.Response:
+        name = ShardName.parse(request.match_info["name"])
+        slot = self._allowed(request, "verify", name)
+        try:
+            expected = Expected(**orjson.loads(await request.read()))
+        except TypeError as error:
+            raise InvalidArgument(str(error)) from None
+        return _json(await _in_drive(slot, lambda drive: scrub.verify(drive, name, expected)))
 
     async def _trash(self, request: web.Request) -> web.Response:
         name = _shard(request)

@@ -13,7 +13,8 @@ from pathlib import Path
 from uuid import UUID
 
 from core.clock import monotonic
-from core.errors import DriveGone, StoreError
+from core.errors import DriveGone, InvalidArgument, StoreError
+from storage_nodes.node import added_drives
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.fence import Fence
@@ -46,6 +47,27 @@ class Slots:
         self.state = state
         self.disk = disk
         self.slots = [Slot(path, self) for path in paths]
+        self._attaching = threading.Lock()
+
+    def attach(self, path: Path) -> "Slot":
+        """Serve a formatted drive now and after restarts; InvalidArgument if that is impossible."""
+        with self._attaching:
+            slot = next((one for one in self.slots if one.path == path), None) or Slot(path, self)
+            is_new = slot not in self.slots
+            try:
+                slot.look()
+                if slot.drive is None:
+                    raise InvalidArgument(f"The node cannot serve {path}. {slot.reason}")
+                added_drives.record(self.state, path)
+            except BaseException:
+                if is_new:
+                    slot.close()
+                raise
+            if is_new:
+                self.slots = [*self.slots, slot]
+                slot.watcher.start()
+                slot.tender.start()
+            return slot
 
     def watch(self) -> None:
         """Look at every path from now on: each in a thread of its own, as one may hang."""
@@ -164,9 +186,13 @@ class Slot:
 
     def _tend(self) -> None:
         self.looked.wait()
+        due = monotonic()
         while True:
-            self._tend_trash()
-            if self._stop.wait(_TEND_EVERY_S):
+            # Other drives on this file system may need the space that this trash takes.
+            if monotonic() >= due or self._space.trash_bytes > self._space.free_bytes / 4:
+                self._tend_trash()
+                due = monotonic() + _TEND_EVERY_S
+            if self._stop.wait(min(_TEND_EVERY_S, _LOOK_EVERY_S)):
                 return
 
     def _tend_trash(self) -> None:

@@ -8,14 +8,15 @@ BEGIN
     UPDATE node SET state = 'up', host = the_host, last_seen = now() WHERE id = the_node;
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
-        size_bytes = s.size, free_bytes = s.free, device = s.device,
+        size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
             ELSE 'active'
         END
       FROM jsonb_to_recordset(seen) AS s (
-          uuid uuid, path text, state text, reason text, size bigint, free bigint, device bigint)
+          uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
+          device bigint)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
 END
 $$;

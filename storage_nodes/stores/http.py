@@ -8,6 +8,7 @@ import secrets
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import Any
+from urllib.parse import quote
 from uuid import UUID
 
 import aiohttp
@@ -76,6 +77,17 @@ class HttpNode:
     async def drives(self, node: str) -> Any:
         """What the node says of itself and its drives."""
         return orjson.loads(await self.ask("GET", "/drives", operation="drives", subject=node))
+
+    async def attach(self, node: str, path: str) -> Any:
+        """Have the node serve a formatted drive; its line as in `drives`."""
+        answer = await self.ask(
+            "POST",
+            "/drives",
+            operation="attach",
+            subject=f"{node}{quote(path)}",
+            query={"path": path},
+        )
+        return orjson.loads(answer)
 
     async def close(self) -> None:
         await self._session.close()

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from tests.support.bit_rot import OF_CODED, OF_COPIES, Rot
-from tests.support.local_store import SMALL, LocalStore
+from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.rot_judgement import judge
 
 # Runs, and rounds of each: a round hurts some ninety shards.
@@ -26,6 +26,36 @@ def runs() -> Iterator[tuple[str, Callable[[Path], str]]]:
     """The name of each and what it does in a folder of its own."""
     for seed in range(1, RUNS + 1):
         yield f"rot-{seed}", functools.partial(rot, seed=seed)
+    yield "scrub", scrub
+
+
+def scrub(home: Path) -> str:
+    """1,002 flipped bits that no client reads, healed by one scheduled scrub."""
+    store = LocalStore(home, SMALL | {"OBJSTORE_CODING_INLINE_FROM": "0"})
+    store.start()
+    try:
+        made = Rot(store, seed=1)
+        made.put("scrubbed", [520_000] * 334)
+        made.rest("stored")
+        for segment in made.segments:
+            for index in made.chance.sample(range(9), 3):
+                content = bytearray(made.before[segment.id, index])
+                content[made.chance.randrange(len(content))] ^= 1
+                made.path(segment, index).write_bytes(content)
+        damaged = len(made.changed())
+        assert damaged >= 1000
+        # Three weeks later, at the start of an hour.
+        made.sql("UPDATE segment SET created = created - interval '21 days'")
+        made.sql("UPDATE job_family SET last_slot = NULL WHERE name = 'scrub'")
+        finished = "SELECT done FROM job_done WHERE family = 'scrub' AND done > 0"
+        passes = wait_for(lambda: made.sql(finished), "the scrub", within_s=900, tail=made.tail)
+        made.wait_until_mended()
+        assert passes == [(len(made.segments),)]
+        assert made.changed() == []
+        assert made.read_all() == []
+    finally:
+        store.stop()
+    return f"{damaged} corrupt shards restored byte for byte after one scheduled scrub"
 
 
 def rot(home: Path, *, seed: int) -> str:

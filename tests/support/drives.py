@@ -15,10 +15,12 @@ from uuid import UUID
 from django.db import connection
 
 from core import failpoints
+from core.errors import NodeUnreachable
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.formats.pack_format import aligned
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance.verify import shard
 from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.packed import packed, random_payloads
@@ -76,6 +78,11 @@ class MemoryStorage:
 
     def away(self) -> Collection[int]:
         return self.lost - self._removed
+
+    async def verify(self, drive, name, expected):
+        if drive not in self.stores:
+            raise NodeUnreachable()
+        return await shard.check(self.stores[drive], self.cluster, name, expected)
 
     def lose(self, *drives: int) -> None:
         """The drives and all that was on them are gone for good."""

@@ -20,13 +20,16 @@ class Claim:
 
     job_id = UUID(int=1)
 
+    def __init__(self, **detail: Any) -> None:
+        self.detail = detail
+
     def check(self) -> None:
         return
 
 
-def perform(handler: Handler, subject: object = "") -> None:
+def perform(handler: Handler, subject: object = "", **detail: Any) -> None:
     """One job of a family, from its beginning to its end."""
-    for _ in handler(str(subject), None, Claim()):  # type: ignore[arg-type]
+    for _ in handler(str(subject), None, Claim(**detail)):  # type: ignore[arg-type]
         pass
 
 

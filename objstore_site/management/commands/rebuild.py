@@ -26,6 +26,7 @@ from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
+from storage_nodes.node import added_drives
 from storage_nodes.node.identity import IDENTITY
 
 
@@ -98,6 +99,8 @@ def home_drives(home: Path) -> list[Path]:
     """Every drive of a home, whichever nodes it has now."""
     found = [path for path in remembered_drives(home) if os.path.exists(path / IDENTITY)]
     found = found or sorted(path.parent for path in (home / "drives").glob(f"*/*/{IDENTITY}"))
+    added = set(added_drives.of_home(home)) - {path.absolute() for path in found}
+    found += sorted(path for path in added if os.path.exists(path / IDENTITY))
     if not found:
         raise ConfigurationError(
             f"No drives found in {home / 'drives'}. Specify them with --drive."

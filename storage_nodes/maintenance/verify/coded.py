@@ -8,7 +8,7 @@ Memory: one piece of each shard. A bad shard is read no further.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from xxhash import xxh3_128
 
@@ -39,7 +39,11 @@ PIECE = 1 << 20
 
 
 async def check(
-    coded: CodedLayout, store: Store, throttle: Throttle, indexes: Collection[int] | None = None
+    coded: CodedLayout,
+    store: Store,
+    throttle: Throttle,
+    indexes: Collection[int] | None = None,
+    on_piece: Callable[[bytes], None] | None = None,
 ) -> list[Finding]:
     """What is wrong with the segment; with `indexes`, with those shards of it."""
     chosen = range(len(coded.drives)) if indexes is None else sorted(indexes)
@@ -47,7 +51,10 @@ async def check(
     try:
         await asyncio.gather(*(reading.open(index) for index in chosen))
         for start in range(0, coded.shard_length, PIECE):
-            await reading.pieces(start, min(start + PIECE, coded.shard_length))
+            pieces = await reading.pieces(start, min(start + PIECE, coded.shard_length))
+            if on_piece is not None:
+                for piece in pieces.values():
+                    on_piece(piece)
         reading.digests()
     finally:
         await reading.close()
@@ -93,7 +100,7 @@ class _Reading:
             return
         self._shards[index] = _Shard(reader, footer, salt(coded.name(index)))
 
-    async def pieces(self, start: int, stop: int) -> None:
+    async def pieces(self, start: int, stop: int) -> dict[int, bytes]:
         """The same range of every shard: each verified, then all of them together."""
         read = await asyncio.gather(
             *(self._piece(index, shard, start, stop) for index, shard in self._shards.items())
@@ -103,6 +110,7 @@ class _Reading:
         for index in self._shards.keys() - pieces.keys():
             await self._shards.pop(index).reader.close()
         self._together(pieces, start)
+        return pieces
 
     def digests(self) -> None:
         """Called when everything has been read."""

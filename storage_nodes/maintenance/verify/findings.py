@@ -7,7 +7,7 @@ Here: values, the throttle, and telling whose file a header names. Not here: rea
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, Protocol
 from uuid import UUID
 
 from core import clock
@@ -21,7 +21,7 @@ from core.errors import (
 )
 from storage_nodes.formats.shard_file import HEADER_SIZE, ShardHeader, parse_header
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.stores.base import ShardReader, ShardStore
+from storage_nodes.stores.base import ShardReader
 
 Kind = Literal[
     "missing",  # not where its segment's row says, or on no drive yet
@@ -39,7 +39,14 @@ OWED: frozenset[Kind] = frozenset(
     {"missing", "truncated", "corrupt", "swapped", "stale", "unreadable"}
 )
 
-Store = Callable[[int], ShardStore]
+
+class Readable(Protocol):
+    """What verification needs of a drive."""
+
+    async def open(self, name: ShardName) -> ShardReader: ...
+
+
+Store = Callable[[int], Readable]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

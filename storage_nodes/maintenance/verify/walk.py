@@ -25,7 +25,7 @@ from storage_nodes.maintenance.copies import end_of
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.verify import coded, copies, rows
 from storage_nodes.maintenance.verify.copies import Replicated
-from storage_nodes.maintenance.verify.findings import OWED, Finding, Store, Tally, Throttle
+from storage_nodes.maintenance.verify.findings import OWED, Finding, Tally, Throttle
 from storage_nodes.policy import policy
 from storage_nodes.stores.base import ShardStore
 
@@ -44,7 +44,7 @@ class Cluster:
     """What a walk goes through."""
 
     id: UUID
-    store: Store
+    store: Callable[[int], ShardStore]
     drives: tuple[int, ...]  # those that may hold files
 
 
@@ -138,7 +138,7 @@ def verify(cluster: Cluster, wanted: Wanted, progress: Progress | None = None) -
 class _Away:
     """Drives that did not answer a moment ago: one wait for them is enough."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Callable[[int], ShardStore]) -> None:
         self._store = store
         self._until: dict[int | None, float] = {}
 

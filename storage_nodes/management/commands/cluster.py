@@ -1,15 +1,15 @@
-"""`manage.py cluster status|register|verify`: what the cluster is, a node made part of it, and
-whether everything it keeps is whole.
-"""
+"""`manage.py cluster status|register|verify|reclaim`."""
 
+from argparse import BooleanOptionalAction
 from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandError
 
 from core.config import config
-from django_common.commands import Answer, NounCommand, Options
-from storage_nodes.cluster import registration
+from django_common.commands import ACTOR, Answer, NounCommand, Options
+from jobs.progress_bar import wait_with_progress
+from storage_nodes.cluster import registration, space
 from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
@@ -18,7 +18,7 @@ from storage_nodes.policy import DEFAULT_GROUP
 
 
 class Command(NounCommand):
-    help = "Show cluster status, register nodes and verify data."
+    help = "Show cluster status, register nodes, verify data and reclaim space."
     _verdict = ""
 
     def verbs(self) -> None:
@@ -40,6 +40,15 @@ class Command(NounCommand):
             "Verify every stored block. Exits with status 3 if verification fails.",
         )
         verify_command.arguments(verify)
+        reclaim = self.verb(
+            "reclaim", self.reclaim, "Free all reclaimable space and empty the trash."
+        )
+        reclaim.add_argument(
+            "--wait",
+            action=BooleanOptionalAction,
+            default=True,
+            help="show progress until it is done",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         super().handle(*args, **options)
@@ -67,6 +76,14 @@ class Command(NounCommand):
         found = verify_command.run(options, self._write_over if self.stderr.isatty() else None)
         self._verdict = "" if found["whole"] else verify_text.verdict(found)
         return found if options["json"] else verify_text.page(found)
+
+    def reclaim(self, options: Options) -> Answer:
+        job = space.reclaim(actor=ACTOR)
+        if not options["wait"]:
+            return {"job": job.id}
+        wait_with_progress(job)
+        usage = space.usage()
+        return usage if options["json"] else cluster_text.space_line(usage)
 
     def _write_over(self, line: str) -> None:
         """Onto the terminal, without a new line."""

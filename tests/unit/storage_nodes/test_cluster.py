@@ -90,13 +90,13 @@ def test_segments_short_of_shards_are_counted(three_zones: list[Drive]) -> None:
 def test_a_node_that_is_down_takes_its_shards_out_of_reach(three_zones: list[Drive]) -> None:
     numbers = [drive.pk for drive in three_zones]
     store_coded([*numbers[:3], *numbers[4:7], *numbers[8:11]])
-    assert "Existing data survives the loss of 3 more drives." in run("cluster", "status")
+    assert "Existing data survives the loss of 3 more drives, " in run("cluster", "status")
 
     Node.objects.filter(name="node-1").update(state="down")
     found = run_json("cluster", "status")["segments"]
     assert (found["degraded"], found["out_of_reach"], found["spare_drives"]) == (1, 1, 0)
     page = run("cluster", "status")
-    assert "Existing data survives the loss of 0 more drives." in page
+    assert "Existing data survives the loss of 0 more drives, 0 nodes or 0 zones." in page
     assert "1 of them with shards on a node that is down." in page
     reasons = [line["reason"] for line in run_json("drive", "list")]
     assert reasons == ["Unreachable: its node is down."] * 4 + [""] * 8

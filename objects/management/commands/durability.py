@@ -1,0 +1,79 @@
+"""`manage.py durability object|bucket|cluster|what-if`."""
+
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from buckets import control
+from django_common.commands import ACTOR, Answer, NounCommand, Options, table
+from jobs.progress_bar import wait_with_progress
+from objects.metadata.wire import version_id
+from objects.models import Version
+from objects.services import durability_report
+from storage_nodes.cluster import exposure
+
+
+class Command(NounCommand):
+    help = "Show which failures stored data survives."
+
+    def verbs(self) -> None:
+        verb = self.verb("object", self.shards, "Show each shard's place and last check.")
+        verb.add_argument("bucket")
+        verb.add_argument("key")
+        verb.add_argument("--version-id")
+        verb.add_argument("--verify", action="store_true", help="verify the shards first")
+        self.verb("bucket", self.bucket, "Show a bucket's data by redundancy.").add_argument(
+            "bucket"
+        )
+        self.verb("cluster", self.cluster, "Show all data by redundancy.")
+        verb = self.verb("what-if", self.what_if, "Show what would be unreadable after a failure.")
+        for name, kind in (("--drive", int), ("--node", str), ("--zone", str)):
+            verb.add_argument(name, type=kind, nargs="+", action="extend", default=[])
+
+    def shards(self, options: Options) -> Answer:
+        version = _version(options["bucket"], options["key"], options["version_id"])
+        if options["verify"]:
+            wait_with_progress(durability_report.verify_version(version.pk, actor=ACTOR))
+        report = durability_report.of_version(version.pk)
+        while after := report.pop("next_after"):
+            page = durability_report.of_version(version.pk, after)
+            report = page | {"segments": report["segments"] + page["segments"]}
+        shards = [
+            {"segment": one["id"], **shard} for one in report["segments"] for shard in one["shards"]
+        ]
+        return report if options["json"] else f"{_levels(report)}\n\n{table(shards)}"
+
+    def bucket(self, options: Options) -> Answer:
+        report = durability_report.of_bucket(control.get(options["bucket"]).id)
+        return report if options["json"] else _levels(report)
+
+    def cluster(self, options: Options) -> Answer:
+        report = exposure.summary()
+        return report if options["json"] else _levels(report)
+
+    def what_if(self, options: Options) -> Answer:
+        report = durability_report.what_if(options["drive"], options["node"], options["zone"])
+        if options["json"]:
+            return report
+        if not report["unreadable"]:
+            return f"Every object would stay readable.\n\n{_levels(report)}"
+        return (
+            f"Unreadable\n{table(report['unreadable'])}\n\nFor example\n{table(report['examples'])}"
+        )
+
+
+def _levels(report: dict[str, Any]) -> str:
+    return f"Further losses survived (-1: unreadable)\n{table(report['levels'])}"
+
+
+def _version(bucket: str, key: str, wanted: str | None) -> Version:
+    versions = Version.objects.filter(bucket_id=control.get(bucket).id, key=key, is_marker=False)
+    if wanted is None:
+        versions = versions.filter(is_latest=True)
+    elif wanted == "null":
+        versions = versions.filter(is_null=True)
+    else:
+        versions = versions.filter(pk=version_id(wanted))
+    if version := versions.first():
+        return version
+    raise CommandError(f"There is no such object or version in {bucket}.")

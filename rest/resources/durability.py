@@ -1,0 +1,139 @@
+"""The redundancy of an object, a bucket and the cluster, and what a failure would affect."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from core.errors import NoSuchKey, NoSuchVersion
+from objects.services import durability_report
+from rest.resources.objects import VersionQuery
+from rest.router import route
+from rest.serializers import Shape
+from rest.views import ApiView, DataView
+from storage_nodes.cluster import exposure
+from tenants.models import Role
+
+
+class ToleranceSerializer(Shape):
+    """Further losses survived; -1 if unreadable, null without data on drives."""
+
+    drives = serializers.IntegerField(allow_null=True)
+    nodes = serializers.IntegerField(allow_null=True)
+    zones = serializers.IntegerField(allow_null=True)
+
+
+class RedundancyLevelSerializer(ToleranceSerializer):
+    degraded = serializers.BooleanField()
+    segments = serializers.IntegerField()
+    size_bytes = serializers.IntegerField()
+
+
+class RedundancySerializer(Shape):
+    tolerance = ToleranceSerializer()
+    levels = RedundancyLevelSerializer(many=True)
+
+
+class ShardSerializer(Shape):
+    index = serializers.IntegerField()
+    role = serializers.CharField(help_text="`data`, `parity` or `copy`.")
+    drive = serializers.IntegerField(allow_null=True)
+    node = serializers.CharField(allow_null=True)
+    zone = serializers.CharField(allow_null=True)
+    state = serializers.CharField(help_text="`ok`, `missing`, `corrupt` or `unreachable`.")
+    verified_at = serializers.DateTimeField(allow_null=True)
+
+
+class SegmentSerializer(Shape):
+    id = serializers.UUIDField()
+    storage_policy = serializers.CharField()
+    state = serializers.CharField()
+    needed = serializers.IntegerField()
+    inconsistent = serializers.BooleanField()
+    shards = ShardSerializer(many=True)
+
+
+class ObjectShardsSerializer(RedundancySerializer):
+    verifying = serializers.BooleanField()
+    segments = SegmentSerializer(many=True)
+    next_after = serializers.UUIDField(allow_null=True)
+
+
+class WhatIfSerializer(RedundancySerializer):
+    without_drives = serializers.ListField(child=serializers.IntegerField())
+    unreadable = serializers.ListField(
+        child=serializers.DictField(), help_text="`bucket`, `versions` and `size_bytes`."
+    )
+    examples = serializers.ListField(
+        child=serializers.DictField(), help_text="`bucket`, `key` and `version_id`."
+    )
+
+
+class ShardsQuery(VersionQuery):
+    after = serializers.UUIDField(required=False, help_text="`next_after` of the previous page.")
+
+
+class WhatIfQuery(Shape):
+    drive = serializers.ListField(child=serializers.IntegerField(), default=list)
+    node = serializers.ListField(child=serializers.CharField(), default=list)
+    zone = serializers.ListField(child=serializers.CharField(), default=list)
+
+
+@route("buckets/<str:bucket>/object-shards/<key:key>")
+class ObjectShardsView(DataView):
+    change_role = Role.TENANT_ADMIN
+
+    @extend_schema(parameters=[ShardsQuery], responses=ObjectShardsSerializer)
+    def get(self, request: Request, bucket: str, key: str) -> Response:
+        """Each shard's drive, node, zone and last check."""
+        query = self.query(ShardsQuery)
+        version = self._version(bucket, key, query.get("versionId"))
+        return Response(durability_report.of_version(version, query.get("after")))
+
+    @extend_schema(parameters=[VersionQuery], request=None, responses={202: ObjectShardsSerializer})
+    def post(self, request: Request, bucket: str, key: str) -> Response:
+        """Verify the shards now. Poll until `verifying` is false."""
+        version = self._version(bucket, key, self.query(VersionQuery).get("versionId"))
+        durability_report.verify_version(version, actor=self.identity.actor)
+        return Response(durability_report.of_version(version), status=202)
+
+    def _version(self, bucket: str, key: str, version_id: str | None) -> UUID:
+        action = "s3:GetObjectVersion" if version_id else "s3:GetObject"
+        client = self.client(query={"versionId": version_id} if version_id else None)
+        found = self.authorize(
+            action, bucket, key, version_id=version_id, wants_version=True, client=client
+        )
+        if found.version is None or found.version.is_marker:
+            raise NoSuchVersion() if version_id else NoSuchKey()
+        return found.version.id
+
+
+@route("buckets/<str:bucket>/redundancy")
+class BucketRedundancyView(DataView):
+    @extend_schema(responses=RedundancySerializer)
+    def get(self, request: Request, bucket: str) -> Response:
+        """The bucket's bytes at each level of redundancy."""
+        found = self.authorize("s3:ListBucket", bucket)
+        assert found.bucket is not None
+        return Response(durability_report.of_bucket(found.bucket.id))
+
+
+@route("cluster/redundancy")
+class ClusterRedundancyView(ApiView):
+    @extend_schema(responses=RedundancySerializer)
+    def get(self, request: Request) -> Response:
+        """The stored bytes at each level of redundancy."""
+        return Response(exposure.summary())
+
+
+@route("cluster/what-if")
+class WhatIfView(ApiView):
+    @extend_schema(parameters=[WhatIfQuery], responses=WhatIfSerializer)
+    def get(self, request: Request) -> Response:
+        """What would be unreadable without these drives, nodes and zones."""
+        query = self.query(WhatIfQuery)
+        return Response(durability_report.what_if(query["drive"], query["node"], query["zone"]))

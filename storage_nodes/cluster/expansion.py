@@ -1,0 +1,103 @@
+"""Adds a drive to a running node. Runs on the node's host, because a node never formats."""
+
+import asyncio
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from django.db import transaction
+from django.db.models import Count, Q
+
+from core.config import config
+from core.errors import (
+    ConfigurationError,
+    InvalidArgument,
+    InvalidRequest,
+)
+from jobs.catalogue import REBALANCE
+from jobs.enqueue import enqueue
+from storage_nodes.cluster import registration
+from storage_nodes.models import Drive, Node
+from storage_nodes.node.host import this_host
+from storage_nodes.node.identity import IDENTITY, DriveRefused, format_drive
+from storage_nodes.node.keyfile import load
+from storage_nodes.policy import DEFAULT_GROUP, group_name
+from storage_nodes.stores.http import HttpNode
+from tenants import audit
+
+
+def add_drive(
+    directory: str, *, node_name: str | None = None, group: str = DEFAULT_GROUP, actor: str
+) -> Drive:
+    """Format an empty directory, have the node serve it, and queue a rebalance. Idempotent.
+
+    The default node is the one on this host with the fewest drives.
+    """
+    group = group_name(group)
+    path = Path(os.path.abspath(os.path.expanduser(directory.strip())))
+    if not directory.strip() or not os.path.isdir(path):
+        raise InvalidArgument(
+            f"{directory!r} is not a directory. Mount the disk there, or create it."
+        )
+    was_formatted = os.path.exists(path / IDENTITY)
+    known = _registered_at(path)
+    if known and not was_formatted:
+        raise InvalidRequest(f"Drive {known.pk} belongs at {path}. Mount it, or remove it first.")
+    node = _local_node(node_name or (known.node.name if known else None))
+    _ask(node, lambda client: client.drives(node.name))
+    try:
+        identity = format_drive(path, load(config().nodes.key_file).cluster)
+        registration.refuse_removed({path: identity})
+        registration.refuse_unknown_data({path: identity})
+    except ConfigurationError as error:
+        raise InvalidArgument(error.message) from None
+    except (DriveRefused, OSError) as error:
+        raise InvalidArgument(f"{path} cannot be a drive. {error}") from None
+    try:
+        _ask(node, lambda client: client.attach(node.name, str(path)))
+    except InvalidArgument:
+        if not was_formatted:
+            (path / IDENTITY).unlink()
+        raise
+    with transaction.atomic():
+        drive = registration.drive_row(node, path, identity.drive, group)
+        audit.record(actor, "drive.add", str(drive.pk), path=str(path), group=drive.group)
+        enqueue(REBALANCE, detail={"full": True})
+    return drive
+
+
+def _registered_at(path: Path) -> Drive | None:
+    for drive in Drive.objects.filter(node__host=this_host()).exclude(state=Drive.State.REMOVED):
+        if Path(drive.path) == path:
+            return drive
+        new, old = path.resolve(), Path(drive.path).resolve()
+        if new.is_relative_to(old) or old.is_relative_to(new):
+            raise InvalidArgument(f"{path} overlaps with drive {drive.pk} at {drive.path}.")
+    return None
+
+
+def _local_node(name: str | None) -> Node:
+    nodes = Node.objects.filter(host=this_host())
+    drives = Count("drive", filter=~Q(drive__state=Drive.State.REMOVED))
+    chosen = nodes.filter(name=name) if name else nodes.filter(state=Node.State.UP)
+    node = chosen.alias(drives=drives).order_by("drives", "name").first()
+    if node is None:
+        which = f"node named {name}" if name else "node"
+        raise InvalidArgument(
+            f"No {which} runs on this host. Run `objstore drive add` on its host."
+        )
+    return node
+
+
+def _ask(node: Node, request: Callable[[HttpNode], Any]) -> None:
+    async def send() -> None:
+        settings = config().nodes
+        secret = load(settings.key_file).secret
+        client = HttpNode(node.address, secret=secret, timeout_s=settings.request_timeout_s)
+        try:
+            await request(client)
+        finally:
+            await client.close()
+
+    asyncio.run(send())

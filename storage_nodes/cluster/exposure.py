@@ -1,0 +1,93 @@
+"""How many drives, nodes and zones stored data can still lose, from where its shards are."""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import Any
+
+from django.db.models import Q
+
+from core.errors import (
+    InvalidArgument,
+)
+from django_common import statements
+from storage_nodes.cluster.redundancy import LOST
+from storage_nodes.cluster.tolerance import losses_survived
+from storage_nodes.maintenance.layouts import AT_REST, NEEDED
+from storage_nodes.models import Drive, Node, Zone
+
+DOMAINS = ("drives", "nodes", "zones")
+
+# SQL over `segment`: the node of each readable shard. It takes the parameter `Topology.nodes`.
+_READABLE = """ARRAY(
+    SELECT (%(nodes)s::integer[])[drive] FROM unnest(drives) WITH ORDINALITY AS shard (drive, at)
+     WHERE (%(nodes)s::integer[])[drive] > 0
+       AND (confirmed IS NULL OR confirmed[at] >= size OR confirmed[at] >= ALL (confirmed))
+       AND at - 1 <> ALL (ARRAY(
+           SELECT index FROM segment_shard bad WHERE bad.segment_id = segment.id
+              AND bad.epoch = segment.epoch AND bad.state <> 'moving'))
+     ORDER BY 1)"""
+UNREADABLE = f"""
+SELECT id FROM segment
+ WHERE state IN ('open', 'sealed', 'stored') AND cardinality({_READABLE}) < {NEEDED}
+"""
+_ALL = f"SELECT id, size FROM segment WHERE {AT_REST}"
+
+
+class Topology:
+    """The drives that can be read now, less those in `without`."""
+
+    def __init__(self, without: Collection[int] = ()) -> None:
+        readable = Drive.objects.filter(node__state=Node.State.UP).exclude(state__in=LOST)
+        rows = list(readable.exclude(pk__in=without).values_list("pk", "node", "node__zone"))
+        # A node is numbered after one of its drives.
+        numbers = {node: drive for drive, node, _ in rows}
+        by_drive = {drive: numbers[node] for drive, node, _ in rows}
+        self.nodes = [by_drive.get(drive + 1, 0) for drive in range(max(by_drive, default=1))]
+        self.zones = {numbers[node]: zone for _, node, zone in rows}
+
+    def tolerance(self, nodes: Sequence[int], needed: int) -> tuple[int, ...]:
+        """Losses of each domain that shards on these nodes survive; -1 if they are too few."""
+        spare = len(nodes) - needed
+        if spare < 0:
+            return -1, -1, -1
+        zones = [self.zones[node] for node in nodes]
+        return spare, losses_survived(Counter(nodes), spare), losses_survived(Counter(zones), spare)
+
+
+def summary(
+    scope: str = _ALL, *, topology: Topology | None = None, **params: Any
+) -> dict[str, Any]:
+    """The data at each level of redundancy, weakest first, and what all of it survives.
+
+    `scope` is a query for segment ids and the bytes to count for each.
+    """
+    topology = topology or Topology()
+    rows = statements.rows(
+        f"SELECT {_READABLE}, {NEEDED}, cardinality(drives), count(*), sum(bytes)::bigint"
+        f" FROM segment JOIN ({scope}) AS scope (id, bytes) USING (id) GROUP BY 1, 2, 3",
+        nodes=topology.nodes,
+        **params,
+    )
+    totals: dict[tuple[int, ...], Counter[str]] = {}
+    for nodes, needed, width, count, size in rows:
+        level = (*topology.tolerance(nodes, needed), len(nodes) < width)
+        totals.setdefault(level, Counter()).update(segments=count, size_bytes=size)
+    levels = [
+        dict(zip((*DOMAINS, "degraded"), level, strict=True), **totals[level])
+        for level in sorted(totals)
+    ]
+    tolerance = {name: min((one[name] for one in levels), default=None) for name in DOMAINS}
+    return {"tolerance": tolerance, "levels": levels}
+
+
+def drives_in(drives: Collection[int], nodes: Collection[str], zones: Collection[str]) -> list[int]:
+    """The ids of these drives and of all in these nodes and zones; InvalidArgument if unknown."""
+    for kind, unknown in (
+        ("drive", set(drives) - set(Drive.objects.values_list("pk", flat=True))),
+        ("node", set(nodes) - set(Node.objects.values_list("name", flat=True))),
+        ("zone", set(zones) - set(Zone.objects.values_list("name", flat=True))),
+    ):
+        if unknown:
+            raise InvalidArgument(f"There is no {kind} {min(map(str, unknown))}.")
+    chosen = Q(pk__in=drives) | Q(node__name__in=nodes) | Q(node__zone__name__in=zones)
+    return list(Drive.objects.filter(chosen).order_by("pk").values_list("pk", flat=True))

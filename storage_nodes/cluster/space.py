@@ -1,0 +1,59 @@
+"""What takes the space on the drives, and reclaiming it on request."""
+
+from typing import Any
+
+from django.db import transaction
+
+from django_common import statements
+from jobs.catalogue import RECLAIM
+from jobs.enqueue import enqueue
+from jobs.models import Job
+from storage_nodes.maintenance.layouts import NEEDED
+from tenants import audit
+
+# Deleted bytes inside segments are measured in this many segments, and extrapolated beyond.
+SAMPLE = 100
+
+_RAW = f"size / {NEEDED} * cardinality(array_remove(drives, 0))"
+_FINAL = "(state = 'stored' OR (state = 'sealed' AND starts_with(storage_policy, 'rep-')))"
+_TOTALS = f"""
+SELECT count(*) FILTER (WHERE {_FINAL}), sum({_RAW}) FILTER (WHERE {_FINAL}),
+       sum({_RAW}) FILTER (WHERE NOT {_FINAL})
+  FROM segment WHERE state <> 'dead'
+"""
+_LIVE_FRACTION = f"""
+SELECT sum(raw * least(1, (
+           SELECT coalesce(sum(bytes), 0) FROM (
+               SELECT DISTINCT "offset", coalesce(segment_record_length(record_size), length) bytes
+                 FROM extent WHERE segment_id = sample.id) referenced) / size))
+       / nullif(sum(raw), 0)
+  FROM (SELECT id, size, {_RAW} AS raw FROM segment WHERE {_FINAL} AND size > 0
+         ORDER BY uuid_hash(id) LIMIT {SAMPLE}) sample
+"""
+_RETIRED = f"""
+SELECT sum({_RAW}) FROM retired_layout
+  JOIN (SELECT id, size, storage_policy FROM segment) s ON s.id = segment_id
+ WHERE trashed_at IS NULL
+"""
+_TRASH = "SELECT sum(trash_bytes) FROM drive WHERE state NOT IN ('gone', 'removed')"
+
+
+def usage() -> dict[str, Any]:
+    """Bytes on the drives, including parity and copies."""
+    count, final, staged = (int(value or 0) for value in statements.rows(_TOTALS)[0])
+    live = int(final * (statements.one(_LIVE_FRACTION) or 0))
+    return {
+        "live_bytes": live,
+        "staged_bytes": staged,
+        "garbage_bytes": final - live + int(statements.one(_RETIRED) or 0),
+        "trash_bytes": int(statements.one(_TRASH) or 0),
+        "estimated": count > SAMPLE,
+    }
+
+
+@transaction.atomic
+def reclaim(*, actor: str) -> Job:
+    """Queue the job that frees staged, garbage and trash bytes."""
+    enqueue(RECLAIM)
+    audit.record(actor, "cluster.reclaim", "store")
+    return Job.objects.get(family=RECLAIM.name, key="")

@@ -1,0 +1,36 @@
+"""The drives that were added to a running node, which it serves again after a restart."""
+
+import json
+from pathlib import Path
+
+from core.errors import ConfigurationError
+from core.io.files import replace_durably
+
+_FILE = "added-drives.json"
+_VERSION = 1
+
+
+def read(state: Path) -> list[Path]:
+    """The paths recorded in a node's state directory."""
+    try:
+        stored = json.loads((state / _FILE).read_bytes())
+        if stored["version"] != _VERSION:
+            raise ValueError(f"version {stored['version']} is not supported")
+        return [Path(path) for path in stored["drives"]]
+    except FileNotFoundError:
+        return []
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise ConfigurationError(
+            f"{state / _FILE} cannot be read ({error}). Delete it and add its drives again."
+        ) from None
+
+
+def of_home(home: Path) -> list[Path]:
+    """The paths recorded by all nodes of a home."""
+    return [path for file in sorted(home.glob(f"nodes/*/{_FILE}")) for path in read(file.parent)]
+
+
+def record(state: Path, path: Path) -> None:
+    """Add a path durably."""
+    drives = [str(one) for one in dict.fromkeys([*read(state), path])]
+    replace_durably(state / _FILE, json.dumps({"version": _VERSION, "drives": drives}) + "\n")

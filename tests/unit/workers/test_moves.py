@@ -1,0 +1,107 @@
+"""Rebalance and drain move shards without losing any."""
+
+from dataclasses import replace
+from uuid import uuid4
+
+import pytest
+
+from core import failpoints
+from core.errors import FailpointRaised, InvalidRequest
+from jobs.models import Job
+from jobs.step import NotYet
+from storage_nodes.cluster import draining, exposure
+from storage_nodes.cluster import drives as drive_service
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.maintenance import layouts
+from storage_nodes.models import Drive, Node, SegmentCheck, Zone
+from tests.support.coded import payload_of
+from tests.support.sparse import coded_packs
+from tests.support.work import perform
+from workers import collect, drain, rebalance, scrub
+
+pytestmark = pytest.mark.usefixtures("journaled", "registered")
+
+
+@pytest.fixture
+def registered(drives):
+    for drive in drives.drives.values():
+        zone, _ = Zone.objects.get_or_create(name=drive.zone)
+        node, _ = Node.objects.get_or_create(name=drive.zone, zone=zone, defaults={"id": uuid4()})
+        Drive.objects.create(id=drive.id, uuid=uuid4(), node=node)
+
+
+def assert_intact(drives, pack):
+    perform(collect.collect)
+    perform(scrub.scrub, full=True)
+    assert all(SegmentCheck.objects.get(pk=pack.id).verified)
+    assert {version: payload_of(drives, version) for version in pack.payloads} == pack.payloads
+
+
+def test_a_spread_of_4_4_1_is_reported_and_restored_despite_a_crash(drives):
+    drives.hide(6, 9, 12)
+    [pack] = coded_packs(drives, 1)
+    assert exposure.summary()["tolerance"] == {"drives": 3, "nodes": 0, "zones": 0}
+    drives.show(6, 9, 12)
+    failpoints.arm("repair.copied=raise")
+    with pytest.raises(FailpointRaised):
+        perform(rebalance.rebalance, full=True)
+    failpoints.arm("")
+
+    perform(rebalance.rebalance, full=True)
+
+    assert exposure.summary()["tolerance"] == {"drives": 3, "nodes": 1, "zones": 1}
+    assert_intact(drives, pack)
+
+
+def test_data_leaves_a_drive_that_joined_another_group(drives):
+    [pack] = coded_packs(drives, 1)
+    before = layouts.segment(pack.id).drives
+    drives.drives[before[0]] = replace(drives.drives[before[0]], group="cold")
+
+    perform(rebalance.rebalance, full=True)
+
+    assert set(before) - set(layouts.segment(pack.id).drives) == {before[0]}
+    assert_intact(drives, pack)
+
+
+def test_a_drain_waits_for_a_target_and_reconstructs_a_corrupt_shard(drives):
+    [pack] = coded_packs(drives, 1)
+    row = layouts.segment(pack.id)
+    leaving, spare = Drive.objects.filter(pk=row.drives[0]), set(drives.drives) - set(row.drives)
+    drives.file(row.drives[0], row.id, row.epoch, 0)[HEADER_SIZE] ^= 1
+    draining.start(leaving.all(), actor="test")
+    drives.hide(*spare)
+    with pytest.raises(NotYet, match="1 shard left"):
+        perform(drain.drain, row.drives[0])
+    with pytest.raises(InvalidRequest, match="not empty"):
+        drive_service.remove(leaving.get(), actor="test")
+    drives.show(*spare)
+
+    perform(drain.drain, row.drives[0])
+
+    drive_service.remove(leaving.get(), actor="test")
+    drives.remove(row.drives[0])
+    assert_intact(drives, pack)
+    assert exposure.summary()["tolerance"]["zones"] == 1
+
+
+def test_a_drain_that_leaves_too_few_drives_changes_nothing(drives):
+    coded_packs(drives, 1)
+
+    with pytest.raises(InvalidRequest, match="needs 9 drives, but only 8"):
+        draining.start(draining.drives_of(Node.objects.first()), actor="test")
+
+    assert not Drive.objects.filter(draining=True).exists()
+
+
+def test_a_drain_survives_the_loss_of_its_job_until_it_is_stopped(drives):
+    node = draining.drives_of(Node.objects.first())
+    draining.start(node, actor="test")
+    Job.objects.all().delete()
+    perform(rebalance.rebalance, full=True)
+    assert Job.objects.filter(family="drain").count() == 4
+
+    draining.stop(node, actor="test")
+
+    assert not Job.objects.filter(family="drain").exists()
+    assert not Drive.objects.exclude(state="active", draining=False).exists()

@@ -1,0 +1,127 @@
+"""Scrub and anti-entropy find damage that no client reads."""
+
+import random
+from uuid import uuid4
+
+import pytest
+
+from core import config as configuration
+from jobs.catalogue import ENCODE, SCRUB
+from jobs.enqueue import enqueue
+from jobs.step import NotYet
+from storage_nodes.erasure.signature import Signature
+from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums
+from storage_nodes.maintenance import checks, layouts
+from storage_nodes.models import SegmentCheck
+from tests.support.coded import coded
+from tests.support.drives import SealedPack, ask
+from tests.support.sparse import coded_packs
+from tests.support.work import Claim, perform
+from workers import anti_entropy, pacing, scrub
+
+pytestmark = pytest.mark.usefixtures("journaled")
+
+
+def stored(drives):
+    return layouts.segment(coded_packs(drives, 1)[0].id)
+
+
+def file_of(drives, row, index):
+    return drives.file(row.drives[index], row.id, row.epoch, index)
+
+
+def falsify(drives, row, index):
+    """Change a byte, and give the shard checksums that match."""
+    file, layout = file_of(drives, row, index), coded(row)
+    file[HEADER_SIZE + index] ^= 1
+    end, sums = HEADER_SIZE + layout.shard_length, BlockSums(layout.name(index))
+    sums.update(bytes(file[HEADER_SIZE:end]))
+    file[end:] = sums.footer(row.size).pack(layout.name(index))
+
+
+def test_a_scheduled_pass_finds_damaged_parity_and_copies_once_they_are_due(drives):
+    row, pack = stored(drives), SealedPack(drives, [500, 900], policy="rep-3")
+    file_of(drives, row, 8)[HEADER_SIZE] ^= 1
+    pack.spoil(drives, 1)
+    perform(scrub.scrub)
+    assert not SegmentCheck.objects.exists()
+    ask("UPDATE segment SET created = now() - interval '31 days' RETURNING id")
+    assert checks.coverage()["overdue"] == 2
+
+    perform(scrub.scrub)
+
+    assert layouts.known_damage(row) == {8: "corrupt"}
+    assert layouts.known_damage(layouts.segment(pack.id)) == {1: "corrupt"}
+    assert [bool(at) for at in SegmentCheck.objects.get(pk=row.id).verified] == [True] * 8 + [False]
+    assert checks.coverage()["overdue"] == 0
+    assert not list(scrub.scrub("", None, Claim()))
+
+
+def test_one_inconsistent_shard_is_rewritten_and_two_are_reported(drives):
+    row = stored(drives)
+    for index in (2, 7):
+        before = bytes(file_of(drives, row, index))
+        falsify(drives, row, index)
+        perform(scrub.scrub, full=True)
+        assert file_of(drives, row, index) == before
+    assert checks.coverage()["inconsistent"] == 0
+
+    falsify(drives, row, 2)
+    falsify(drives, row, 7)
+    perform(scrub.scrub, full=True)
+
+    assert checks.coverage()["inconsistent"] == 1
+
+
+def test_nodes_with_either_coder_compute_the_same_signature():
+    def signature(*pieces):
+        made = Signature()
+        for piece in pieces:
+            made.update(piece)
+        return made.digest()
+
+    first, second = (random.Random(seed).randbytes(1 << 20) for seed in (1, 2))
+    fast = signature(first, second)
+    with configuration.override(coding={"fast_path": False}):
+        assert signature(first, second) == fast != signature(second, first)
+
+
+def test_an_unreachable_drive_is_not_damage_and_leaves_the_segment_unverified(drives):
+    row = stored(drives)
+    drives.hide(row.drives[0])
+
+    perform(scrub.scrub, full=True)
+
+    assert not layouts.known_damage(row)
+    assert checks.coverage()["verified"] == 0
+
+
+def test_a_throttled_pass_frees_its_worker_and_resumes(drives):
+    coded_packs(drives, 3)
+    with configuration.override(jobs={"scrub_rate": 1024}):
+        steps = scrub.scrub("", None, Claim(full=True))
+        first = next(steps)
+        with pytest.raises(NotYet):
+            next(steps)
+
+    rest = scrub.scrub("", first.cursor, Claim(full=True))
+
+    assert [(step.done, step.total) for step in rest] == [(2, 3), (3, 3)]
+
+
+def test_passes_pause_only_while_urgent_jobs_wait(drives):
+    enqueue(SCRUB)
+    assert pacing.pause_s(SCRUB) == 0
+    enqueue(ENCODE, uuid4())
+    assert pacing.pause_s(SCRUB) == SCRUB.slice_s
+
+
+def test_anti_entropy_finds_missing_files_on_every_page(drives, monkeypatch):
+    monkeypatch.setattr(anti_entropy, "PAGE", 2)
+    rows = [layouts.segment(pack.id) for pack in coded_packs(drives, 7)]
+    for index, row in enumerate(rows):
+        del drives.everything[row.drives[index]].shards[coded(row).name(index)]
+
+    perform(anti_entropy.anti_entropy)
+
+    assert [layouts.known_damage(row) for row in rows] == [{n: "missing"} for n in range(7)]

@@ -1,0 +1,46 @@
+"""Keeps long passes from taking the drives from clients, or the workers from urgent jobs."""
+
+import time
+from collections.abc import Iterator
+
+from core import clock
+from django_common import statements
+from jobs.catalogue import ENCODE, FAMILIES, LONGEST_WAIT_S, REPAIR, Family
+from jobs.models import LEASED, READY, Job
+from jobs.step import NotYet, Step
+
+# A longer wait is spent in the queue instead of in a worker.
+_LONGEST_SLEEP_S = 1.0
+
+_BACKLOG = """
+SELECT EXISTS (
+    SELECT FROM job WHERE family = ANY (%s) AND state = 'ready' AND run_at <= statement_timestamp()
+       AND NOT EXISTS (SELECT FROM job_family f WHERE f.name = job.family AND f.paused))
+"""
+
+
+def pause_s(family: Family) -> float:
+    """The pause after a time slice: while urgent jobs wait, all passes share under one worker."""
+    if family.slice_s is None or not statements.one(_BACKLOG, [ENCODE.name, REPAIR.name]):
+        return 0.0
+    sliced = [name for name, one in FAMILIES.items() if one.slice_s]
+    passes = Job.objects.filter(family__in=sliced, state__in=[READY, LEASED]).count()
+    return min(family.slice_s * passes, LONGEST_WAIT_S)
+
+
+class RateLimit:
+    """Limits a handler to a number of bytes per second."""
+
+    def __init__(self, bytes_per_s: float) -> None:
+        self._bytes_per_s = bytes_per_s
+        self._since = clock.monotonic()
+
+    def after(self, size_bytes: int, step: Step) -> Iterator[Step]:
+        """Yield the step, and wait out the time that its bytes should have taken."""
+        wait_s = self._since + size_bytes / self._bytes_per_s - clock.monotonic()
+        if 0 < wait_s <= _LONGEST_SLEEP_S:
+            time.sleep(wait_s)
+        self._since = clock.monotonic()
+        yield step
+        if wait_s > _LONGEST_SLEEP_S:
+            raise NotYet("rate-limited", after_s=min(wait_s, LONGEST_WAIT_S))
