@@ -29,7 +29,11 @@ async def gets_per_s(signer: Signer) -> float:
         nonlocal count
         while time.monotonic() < end:
             await once(
-                signer, "GET", f"/bench/{count % OBJECTS}", headers=[("range", "bytes=0-262143")]
+                signer,
+                "GET",
+                f"/bench/{count % OBJECTS}",
+                headers=[("range", "bytes=0-262143")],
+                ok=(206,),
             )
             count += 1
 

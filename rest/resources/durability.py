@@ -9,7 +9,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.errors import NoSuchKey, NoSuchVersion
+from objects.access.absence import absence_error
 from objects.services import durability_report
 from rest.resources.objects import VersionQuery
 from rest.router import route
@@ -108,7 +108,7 @@ class ObjectShardsView(DataView):
             action, bucket, key, version_id=version_id, wants_version=True, client=client
         )
         if found.version is None or found.version.is_marker:
-            raise NoSuchVersion() if version_id else NoSuchKey()
+            raise absence_error(found, client, "GET", key)
         return found.version.id
 
 

@@ -18,7 +18,7 @@ class Operator(Resting):
         super().__init__(store, seed=1)
         self.url, self.session = store.console()
 
-    def api(self, method, path, status=None, **body):
+    def api(self, method, path, status=None, /, **body):
         answer = self.session.request(method, f"{self.url}/api/v1/{path}", json=body or None)
         assert answer.status_code == status if status else answer.ok, answer.text
         return answer.json() if answer.content else None
@@ -64,7 +64,8 @@ def scrub(operator):
             assert damaged["state"] == "corrupt"
             assert all(shard["verified_at"] for shard in intact)
             assert operator.api("GET", f"buckets/{bucket}/redundancy")["levels"][0]["degraded"]
-    operator.wait_until_mended()
+    operator.finish("repair")
+    assert not operator.api("GET", "cluster/status")["segments"]["degraded"]
 
 
 def add(operator):
@@ -87,6 +88,7 @@ def drain(operator, *, restart):
     if restart:
         operator.store.kill_everything()
         operator.store.start()
+        operator.sql("UPDATE job SET lease_until = now() WHERE state = 'leased'")
         operator.store.wait_for_console()
 
     [line] = json.loads(operator.store.manage("drive", "drain", str(drive), "--wait", "--json"))

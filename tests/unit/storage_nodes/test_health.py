@@ -318,12 +318,14 @@ async def test_what_a_removed_drive_held_is_owed_with_the_next_round(
         dead, kept = drive_ids(rows)
         make_segment(rows, 1, "rep-3", "replicated", [dead, kept, kept + 100])
         await health.round()
-        assert rows.execute("select count(*) from job").fetchone() == (0,)
+        assert rows.execute("select count(*) from job where family = 'repair'").fetchone() == (0,)
 
         rows.execute("update drive set state = 'removed' where id = %s", (dead,))
         await health.round()
 
-    assert rows.execute("select subject from job").fetchall() == [(str(UUID(int=1)),)]
+    assert rows.execute("select subject from job where family = 'repair'").fetchall() == [
+        (str(UUID(int=1)),)
+    ]
 
 
 def test_the_loop_survives_what_goes_wrong_and_ends_when_told(
