@@ -111,3 +111,28 @@ class BucketDocument(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket_id} {self.kind}"
+
+
+class StorageClass(models.Model):
+    """A class that an operator mapped to a storage policy or to a remote tier."""
+
+    name = models.TextField(primary_key=True)
+    coldness = models.IntegerField(help_text="Transitions only lead to colder classes.")
+    storage_policy = models.TextField(blank=True)
+    backend = models.TextField(blank=True)
+    options = models.BinaryField(null=True, help_text="JSON, encrypted under the master key.")
+    read_through = models.BooleanField(default=False)
+
+    class Meta:
+        db_table = "storage_class"
+        verbose_name_plural = "storage classes"
+        constraints = [
+            models.CheckConstraint(
+                condition=Q(backend="", options__isnull=True) & ~Q(storage_policy="")
+                | Q(storage_policy="", options__isnull=False) & ~Q(backend=""),
+                name="storage_class_local_or_remote",
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return self.name

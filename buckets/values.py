@@ -8,6 +8,16 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from buckets.configuration.bucket import BucketConfiguration
+from buckets.storage_classes import (
+    BUILT_IN,
+    REGISTERED,
+    STANDARD,
+    Classes,
+    ClassView,
+    with_built_in,
+)
+from django_common import statements
+from storage_nodes.policy import policy
 
 if TYPE_CHECKING:
     from buckets.models import Bucket
@@ -32,15 +42,28 @@ class BucketView:
     created: datetime
     revision: int
     legacy_acls: bool = False
+    drive_group: str = ""  # that the tenant is pinned to
+    storage_classes: Classes = field(default_factory=lambda: BUILT_IN)
     configuration: BucketConfiguration = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        parsed = BucketConfiguration(self.name, self.canonical_id, self.documents, self.legacy_acls)
+        parsed = BucketConfiguration(
+            self.name, self.canonical_id, self.documents, self.legacy_acls, self.storage_classes
+        )
         object.__setattr__(self, "configuration", parsed)
+
+    def storage_class(self, name: str) -> ClassView:
+        """A class that has been removed behaves like STANDARD."""
+        return self.storage_classes.get(name) or BUILT_IN[STANDARD]
+
+    def policy_for(self, storage_class: str) -> str:
+        """The storage policy of new local data in that class."""
+        name = self.storage_class(storage_class).storage_policy or self.storage_policy
+        return policy(name).in_group(self.drive_group).name if self.drive_group else name
 
     @classmethod
     def of(cls, bucket: Bucket) -> BucketView:
-        """The view of a row; two further queries unless owner and documents were fetched."""
+        """The view of a row; queries the classes, and owner and documents unless fetched."""
         owner = bucket.tenant
         return cls(
             id=bucket.id,
@@ -58,6 +81,8 @@ class BucketView:
             created=bucket.created,
             revision=bucket.revision,
             legacy_acls=bucket.legacy_acls,
+            drive_group=owner.drive_group,
+            storage_classes=with_built_in(statements.one(f"SELECT {REGISTERED}")),
         )
 
 

@@ -10,9 +10,15 @@ from core.config import config
 from core.request_context import RequestContext
 from journal.changes import ObjectChange
 
-KINDS = ("put", "complete", "marker", "delete", "amend")
+KINDS = ("put", "complete", "marker", "delete", "amend", "move")
 
 _CREATED_BY = {"CopyObject": "Copy", "PostObject": "Post"}
+_MOVES = {
+    "transition": "s3:LifecycleTransition",
+    "restore_requested": "s3:ObjectRestore:Post",
+    "restored": "s3:ObjectRestore:Completed",
+    "restore_expired": "s3:ObjectRestore:Delete",
+}
 _UNKNOWN = RequestContext("")
 
 
@@ -29,6 +35,8 @@ def event_name(change: ObjectChange) -> str | None:
             return f"s3:{removal}:DeleteMarkerCreated"
         case "delete", _:
             return f"s3:{removal}:Delete"
+        case "move", _:
+            return _MOVES.get(change.body["event"])
         case "amend", {"tags": tags}:
             return "s3:ObjectTagging:Put" if tags else "s3:ObjectTagging:Delete"
         case "amend", {"acl": _}:

@@ -93,7 +93,7 @@ COMPACT = Family(
 )
 LIFECYCLE = Family(
     name="lifecycle",
-    does="Expires objects, versions, delete markers and uploads by lifecycle rules.",
+    does="Applies lifecycle rules: expires objects and uploads, and queues transitions.",
     every_s=max(1, round(config().lifecycle.day_s / 24)),
 )
 SCRUB = Family(
@@ -131,6 +131,31 @@ SURVEY = Family(
     name="survey",
     does="Measures redundancy, space and scrub coverage for metrics.",
     every_s=300,
+)
+TRANSITION = Family(
+    name="transition",
+    does="Moves versions to the storage class that they are queued for.",
+    every_s=min(15, LIFECYCLE.every_s or 1),
+    attempts=5,
+    slice_s=3.0,
+)
+RESTORE = Family(
+    name="restore",
+    does="Fetches archived versions on request, and drops restored copies that have expired.",
+    every_s=min(300, LIFECYCLE.every_s or 1),
+    attempts=5,
+    slice_s=3.0,
+)
+REENCODE = Family(
+    name="reencode",
+    does="Rewrites a bucket's versions under their present storage policies.",
+    subject="bucket",
+    slice_s=3.0,
+)
+COLLECT_REMOTE = Family(
+    name="collect_remote",
+    does="Deletes copies on remote tiers that no version needs.",
+    every_s=60,
 )
 SWEEP_UPLOADS = Family(
     name="sweep_uploads",

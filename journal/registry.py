@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 # Kinds of change that the commit functions in `objects/sql` write.
-OBJECT_KINDS = ("put", "marker", "complete", "delete", "amend", "upload", "part", "abort")
+OBJECT_KINDS = ("put", "marker", "complete", "delete", "amend", "move", "upload", "part", "abort")
 MAINTENANCE_KINDS = ("forget", "rewrite")
 # Kinds of change that triggers write; each holds one whole row.
 ROW_KINDS = ("configuration", "place", "segment", "audit")
@@ -64,6 +64,8 @@ TABLES = (
     Table("event_target", ignore=("last_error",), secret=("secret",)),
     Table("bucket"),
     Table("bucket_document"),
+    Table("storage_class", secret=("options",)),
+    Table("remote_copy"),
     Table("segment", "segment", ignore=("lease_until", "changed", "sealed_at")),
     Table("version", None),
     Table("upload", None),

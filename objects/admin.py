@@ -13,7 +13,7 @@ from django.db.models import QuerySet
 
 from django_common.admin_base import ReadOnlyAdmin
 from django_common.admin_lists import LongList
-from objects.models import Extent, Part, Upload, Usage, Version
+from objects.models import Extent, Part, RemoteCopy, Upload, Usage, Version
 
 
 class _LongList(LongList):
@@ -43,6 +43,7 @@ class VersionAdmin(_LongList):
         "is_latest",
         "is_marker",
         "size",
+        "storage_class",
         "storage_policy",
         "last_modified",
     )
@@ -101,3 +102,18 @@ class UsageAdmin(ReadOnlyAdmin):
     list_select_related = ("bucket",)
     search_fields = ("bucket__name",)
     ordering = ("bucket_id",)
+
+
+@admin.register(RemoteCopy)
+class RemoteCopyAdmin(LongList):
+    """Versions' data on remote tiers."""
+
+    list_display = ("id", "tier_id", "version_id", "size", "state", "changed")
+    list_filter = ("state",)
+    search_fields = ("id",)
+    search_help_text = "An id, or a storage class"
+    ordering = ("-id",)
+    ids = ("id",)
+
+    def named(self, queryset: QuerySet[Any], term: str) -> QuerySet[Any]:
+        return queryset.filter(tier_id=term.upper())

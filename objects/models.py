@@ -11,7 +11,8 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from buckets.models import Bucket
+from buckets.models import Bucket, StorageClass
+from core.names import new_id
 
 
 class Version(models.Model):
@@ -47,6 +48,7 @@ class Version(models.Model):
     last_modified = models.DateTimeField()
     superseded_at = models.DateTimeField(null=True)
     replication = models.TextField(null=True)
+    tiering = models.JSONField(null=True, help_text="Queued move, remote copy and restore.")
 
     class Meta:
         db_table = "version"
@@ -244,3 +246,33 @@ class Usage(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket_id}: {self.objects} objects"
+
+
+class RemoteCopy(models.Model):
+    """The data of one version on a remote tier."""
+
+    class State(models.TextChoices):
+        WRITING = "writing"
+        LIVE = "live"
+        RELEASED = "released"
+
+    id = models.UUIDField(primary_key=True, default=new_id)
+    tier = models.ForeignKey(StorageClass, on_delete=models.PROTECT, related_name="+")
+    version_id = models.UUIDField()
+    size = models.BigIntegerField()
+    chunk_bytes = models.IntegerField()
+    chunks = models.IntegerField(default=0, help_text="How many blobs may exist.")
+    state = models.TextField(choices=State.choices, default=State.WRITING)
+    changed = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "remote_copy"
+        verbose_name_plural = "remote copies"
+        indexes = [
+            models.Index(
+                fields=["state", "id"], condition=~Q(state="live"), name="remote_copy_unused"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.tier_id} {self.id.hex}"

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from urllib.parse import unquote_to_bytes
 
 from buckets.configuration.tags import tag_dict
+from buckets.storage_classes import CLASS_NAME, STANDARD
 from core.config import Limits
 from core.errors import (
     EntityTooLarge,
@@ -23,18 +24,6 @@ from objects.ingest.draft import Draft
 
 MAX_OBJECT_TAGS = 10
 MAX_METADATA_BYTES = 2048
-STORAGE_CLASSES = frozenset(
-    (
-        "STANDARD",
-        "REDUCED_REDUNDANCY",
-        "STANDARD_IA",
-        "ONEZONE_IA",
-        "INTELLIGENT_TIERING",
-        "GLACIER",
-        "GLACIER_IR",
-        "DEEP_ARCHIVE",
-    )
-)
 
 _HEADER_NAME = re.compile(r"[-!#$%&'*+.^_`|~0-9a-z]*")
 # Header values are stored as their bytes, one Latin-1 character for each.
@@ -59,7 +48,8 @@ def check_size(size_bytes: int | None, limits: Limits) -> None:
 
 
 def check_storage_class(name: str) -> str:
-    if name not in STORAGE_CLASSES:
+    """Validate the name's form. Whether the class exists is checked with the bucket."""
+    if name != STANDARD and not CLASS_NAME.fullmatch(name):
         raise InvalidStorageClass(storage_class_requested=name)
     return name
 

@@ -63,12 +63,14 @@ def cache_headers(version: VersionView) -> dict[str, str]:
 
 
 def describe(version: VersionView) -> dict[str, str]:
+    restore = version.tiering.restore_header
     return {
         "content-type": "application/octet-stream",
         **version.headers,
         **{_METADATA + name: value for name, value in version.metadata.items()},
         **cache_headers(version),
         **_SANDBOX,
+        **({"x-amz-restore": restore} if restore else {}),
         "accept-ranges": "bytes",
         "content-length": str(version.size),
         "x-amz-version-id": version.wire_id,

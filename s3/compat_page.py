@@ -82,7 +82,7 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   `s3:GetObjectTagging` for its source.
 - A part number beyond the last part is `416 InvalidPartNumber`. GetObject counts the parts that
   were completed; GetObjectAttributes shows the numbers they were uploaded with.
-- Storage classes are stored and returned; objects of every class are readable immediately.
+- Only objects on a [remote tier](tiers.md) need RestoreObject. Transitions have no minimum size.
 - Metadata and other stored header values come back byte for byte as they were sent.
 - Malformed HTTP is `400 BadRequest`, and headers over 64 KiB or 200 fields are
   `400 RequestHeaderSectionTooLarge`; both close the connection. HTTP/1.1 without Host, or any

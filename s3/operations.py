@@ -29,6 +29,7 @@ from s3.handlers import (
     object_write,
     parts,
     post_object,
+    restore,
     service,
     tagging,
 )
@@ -212,7 +213,7 @@ _OBJECT: tuple[Iterable[Operation], ...] = (
     _row("GetObjectLegalHold", _GET, "object", "legal-hold", handler=absent.without_object_lock, versioned="s3:GetObjectLegalHold"),
     _row("PutObjectLegalHold", _PUT, "object", "legal-hold", handler=absent.without_object_lock, versioned="s3:PutObjectLegalHold"),
     _row("GetObjectTorrent", _GET, "object", "torrent", handler=absent.torrent, versioned="s3:GetObjectVersionTorrent"),
-    _row("RestoreObject", _POST, "object", "restore", versioned="s3:RestoreObject"),
+    _row("RestoreObject", _POST, "object", "restore", versioned="s3:RestoreObject", handler=restore.restore_object, body="xml", wants_version=True),
     _row("SelectObjectContent", _POST, "object", "select&select-type", action="s3:GetObject"),
     _row("RenameObject", _PUT, "object", "renameObject", action="s3express:CreateSession"),
     _row("UpdateObjectEncryption", _PUT, "object", "encryption", versioned="s3:UpdateObjectEncryption"),

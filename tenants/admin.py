@@ -75,7 +75,15 @@ class TenantAdmin(KeptAdmin):
     search_fields = ("name", "account_id", "canonical_id", "email", "display_name")
     # Quotas are kept for later: nothing obeys them yet.
     exclude = ("quota_bytes", "quota_objects")
-    readonly_fields = ("id", "name", "account_id", "canonical_id", "revision", "created")
+    readonly_fields = (
+        "id",
+        "name",
+        "account_id",
+        "canonical_id",
+        "drive_group",
+        "revision",
+        "created",
+    )
     ordering = ("name",)
 
 

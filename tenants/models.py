@@ -23,6 +23,7 @@ class Tenant(models.Model):
     display_name = models.TextField()
     email = models.TextField(unique=True, null=True, blank=True)
     suspended = models.BooleanField(default=False)
+    drive_group = models.TextField(blank=True, default="", db_default="")
     quota_bytes = models.BigIntegerField(null=True, blank=True)
     quota_objects = models.BigIntegerField(null=True, blank=True)
     revision = models.BigIntegerField(default=0, editable=False)

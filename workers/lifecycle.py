@@ -91,7 +91,12 @@ def _estimate(now: datetime) -> int | None:
 
 def _actions(bucket: BucketView, now: datetime) -> list[Action]:
     configuration = bucket.configuration
-    return plan(configuration.get(LifecycleConfiguration), configuration.get(VersionRetention), now)
+    return plan(
+        configuration.get(LifecycleConfiguration),
+        configuration.get(VersionRetention),
+        now,
+        bucket.storage_classes,
+    )
 
 
 def _buckets() -> QuerySet[Bucket]:

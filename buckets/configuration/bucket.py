@@ -16,11 +16,11 @@ from buckets.configuration.access import (
 from buckets.configuration.acl import PRIVATE, Acl
 from buckets.configuration.document import Document
 from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.storage_classes import BUILT_IN, Classes, check_transitions
 from core.errors import (
     AccessControlListNotSupported,
     AccessDenied,
     InvalidBucketAclWithObjectOwnership,
-    OperationNotImplemented,
 )
 from tenants.policy.statements import Policy
 
@@ -31,10 +31,16 @@ class BucketConfiguration:
     """One revision of a bucket's documents, each parsed on first use."""
 
     def __init__(
-        self, bucket: str, owner: str, stored: Mapping[str, str], legacy_acls: bool = False
+        self,
+        bucket: str,
+        owner: str,
+        stored: Mapping[str, str],
+        legacy_acls: bool = False,
+        classes: Classes = BUILT_IN,
     ) -> None:
         self._bucket = bucket
         self._owner = owner
+        self._classes = classes
         self._stored = stored
         self._parsed: dict[str, Document] = {}
         if legacy_acls and PublicAccessBlock.KIND not in stored:
@@ -82,7 +88,6 @@ class BucketConfiguration:
             if document.compiled.is_public and self.public_access.block_public_policy:
                 raise AccessDenied("Public policies are blocked by the bucket's BlockPublicPolicy.")
         elif isinstance(document, LifecycleConfiguration):
-            if any(rule.transitions or rule.noncurrent_transitions for rule in document.rules):
-                raise OperationNotImplemented("Lifecycle transitions are not implemented.")
+            check_transitions(document, self._classes)
         elif document == OwnershipControls(ENFORCED) and self.acl.grants_beyond(self._owner):
             raise InvalidBucketAclWithObjectOwnership(bucket_name=self._bucket)

@@ -22,11 +22,17 @@ EVENTS = (
     "s3:ObjectRemoved:DeleteMarkerCreated",
     "s3:LifecycleExpiration:Delete",
     "s3:LifecycleExpiration:DeleteMarkerCreated",
+    "s3:LifecycleTransition",
+    "s3:ObjectRestore:Post",
+    "s3:ObjectRestore:Completed",
+    "s3:ObjectRestore:Delete",
     "s3:ObjectTagging:Put",
     "s3:ObjectTagging:Delete",
     "s3:ObjectAcl:Put",
 )
-PATTERNS = sorted({*EVENTS, *(f"{event.rpartition(':')[0]}:*" for event in EVENTS)})
+PATTERNS = sorted(
+    {*EVENTS, *(f"{event.rpartition(':')[0]}:*" for event in EVENTS if event.count(":") > 1)}
+)
 
 _ARN = re.compile(
     r"arn:(aws|objstore):(sqs|sns|lambda):[\w-]{0,64}:\d{0,12}:(function:)?[\w.-]{1,64}", re.ASCII

@@ -8,9 +8,17 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Literal
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
+from buckets.storage_classes import BUILT_IN, Classes
 from core.config import config
 
-Kind = Literal["expire", "expire_noncurrent", "expire_marker", "abort_upload"]
+Kind = Literal[
+    "expire",
+    "expire_noncurrent",
+    "expire_marker",
+    "abort_upload",
+    "transition",
+    "transition_noncurrent",
+]
 
 _REAL_DAY_S = 86_400
 # Stands for `VersionRetention`. Only its id and its empty filter are used.
@@ -25,12 +33,21 @@ class Action:
     rule: LifecycleRule
     cutoff: datetime
     keep_newer: int = 0
+    # Of a transition: its class, and the warmer classes that it takes versions from.
+    target: str | None = None
+    sources: frozenset[str] = frozenset()
 
 
 def plan(
-    lifecycle: LifecycleConfiguration | None, retention: VersionRetention | None, now: datetime
+    lifecycle: LifecycleConfiguration | None,
+    retention: VersionRetention | None,
+    now: datetime,
+    classes: Classes = BUILT_IN,
 ) -> list[Action]:
-    """The actions in a stable order; markers come after the versions that they hide."""
+    """The actions in a stable order; markers come after the versions that they hide.
+
+    Transitions come last, the coldest first, so nothing is moved twice or just before it expires.
+    """
     rules = lifecycle.rules if lifecycle else ()
     actions = [action for rule in rules if rule.enabled for action in _of_rule(rule, now)]
     if retention is not None:
@@ -40,7 +57,9 @@ def plan(
                 "expire_noncurrent", _RETENTION, cutoff(now, retention.retention_days), keep_newer
             )
         )
-    return sorted(actions, key=lambda action: action.kind == "expire_marker")
+    moves = [one for rule in rules if rule.enabled for one in _transitions(rule, now, classes)]
+    moves.sort(key=lambda action: -len(action.sources))
+    return sorted(actions, key=lambda action: action.kind == "expire_marker") + moves
 
 
 def cutoff(now: datetime, days: int | None) -> datetime:
@@ -70,6 +89,21 @@ def _of_rule(rule: LifecycleRule, now: datetime) -> Iterator[Action]:
         )
     if rule.abort_uploads_days:
         yield Action("abort_upload", rule, cutoff(now, rule.abort_uploads_days))
+
+
+def _transitions(rule: LifecycleRule, now: datetime, classes: Classes) -> Iterator[Action]:
+    kind: Kind
+    for kind in ("transition", "transition_noncurrent"):
+        for one in rule.transitions if kind == "transition" else rule.noncurrent_transitions:
+            target = classes.get(one.storage_class)
+            if target is None or (one.on_date and _start_of(one.on_date) > now):
+                continue
+            sources = frozenset(
+                name for name, each in classes.items() if each.coldness < target.coldness
+            )
+            yield Action(
+                kind, rule, cutoff(now, one.days), one.keep_newer or 0, one.storage_class, sources
+            )
 
 
 def _start_of(day: date) -> datetime:

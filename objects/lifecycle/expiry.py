@@ -1,4 +1,4 @@
-"""Deleting what a lifecycle action selected."""
+"""Deleting or transitioning what a lifecycle action selected."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from core.observability import metrics
 from django_common import statements
 from objects.lifecycle.actions import Action
 from objects.lifecycle.selection import Due, still_due
+from objects.lifecycle.transitions import move_bodies
 
 # Keys locked by one transaction. An upload can have 10,000 parts, so each has its own.
 BATCH_KEYS = 256
@@ -35,7 +36,7 @@ _COMMIT = "SELECT outcome FROM commit_versions(%s::jsonb, '{}', '{}', '{}', '{}'
 
 
 def expire(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> int:
-    """Delete the candidates that are still due, and return how many.
+    """Apply the action to the candidates that are still due, and return how many.
 
     Each transaction locks its keys and repeats the selection, so an object that was overwritten,
     retagged or locked survives. A key that is being written waits for the next pass. Raises
@@ -62,14 +63,21 @@ def _expire_batch(bucket: BucketView, action: Action, candidates: Sequence[Due])
     due = still_due(bucket.id, action, [one for one in candidates if one.key not in busy])
     if not due:
         return []
-    kind = _COMMIT_KINDS.get(action.kind, "delete_version")
+    if action.target:
+        kind, targets = "move", move_bodies(bucket, action.target, due)
+    else:
+        kind = _COMMIT_KINDS.get(action.kind, "delete_version")
+        targets = [_target(kind, one) for one in due]
     row: dict[str, Any] = {"kind": kind, "decision": 0}
     if context := request_context.current_fields():
         row["context"] = context
     batch = {
         "decisions": [{"bucket": bucket.id}],
         "rows": [row] * len(due),
-        "bodies": [{"bucket_id": bucket.id, "key": one.key, **_target(kind, one)} for one in due],
+        "bodies": [
+            {"bucket_id": bucket.id, "key": one.key, **target}
+            for one, target in zip(due, targets, strict=True)
+        ],
     }
     outcomes = statements.rows(_COMMIT, orjson.dumps(batch).decode())
     return [one for one, outcome in zip(due, outcomes, strict=True) if outcome == ("done",)]

@@ -25,6 +25,7 @@ class ActionPreview:
 
     rule: str
     action: str
+    storage_class: str | None = None
     objects: int = 0
     bytes: int = 0
     keys: list[str] = field(default_factory=list)
@@ -53,13 +54,16 @@ def preview(
     if lifecycle is None and retention is None:
         lifecycle = bucket.configuration.get(LifecycleConfiguration)
         retention = bucket.configuration.get(VersionRetention)
+    elif lifecycle is not None:
+        bucket.configuration.check(lifecycle)
     result = Preview(at or statements.one("SELECT clock_timestamp()"))
     deadline = clock.monotonic() + TIME_LIMIT_S
     seen: set[UUID] = set()
-    for action in plan(lifecycle, retention, result.at):
-        line = ActionPreview(action.rule.id, action.kind)
+    for action in plan(lifecycle, retention, result.at, bucket.storage_classes):
+        line = ActionPreview(action.rule.id, action.kind, action.target)
         result.actions.append(line)
-        for due, _ in pages(bucket.id, action):
+        for page, _ in pages(bucket.id, action):
+            due = [one for one in page if not action.target or one.id not in seen]
             line.objects += len(due)
             line.bytes += sum(one.size for one in due)
             line.keys += [one.key for one in due[: SAMPLE_KEYS - len(line.keys)]]

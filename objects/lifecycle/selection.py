@@ -25,13 +25,22 @@ PAGE_ROWS = 2000
 # Where a scan continues, as JSON values.
 Position = list[Any]
 
-_STATES = {"expire": "c", "expire_noncurrent": "n", "expire_marker": "m"}
+_STATES = {
+    "expire": "c",
+    "expire_noncurrent": "n",
+    "expire_marker": "m",
+    "transition": "c",
+    "transition_noncurrent": "n",
+}
 _SAME_KEY = "FROM version o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
 _IS_DUE = f"""(
     {STATE} = %(state)s AND {SINCE} < %(cutoff)s AND starts_with(key, %(prefix)s)
     AND tags @> %(tags)s::jsonb AND size > %(above)s AND size < %(below)s
-    AND replication IS DISTINCT FROM 'PENDING'
-    AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
+    AND CASE WHEN %(moves)s THEN
+        NOT is_marker AND storage_class = ANY (%(sources)s::text[]) AND tiering -> 'target' IS NULL
+    ELSE replication IS DISTINCT FROM 'PENDING'
+        AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
+    END
     AND (%(state)s <> 'm' OR NOT EXISTS (SELECT {_SAME_KEY} AND o.rank > v.rank OFFSET 0))
     AND (%(keep)s = 0 OR EXISTS (SELECT {_SAME_KEY} AND o.rank < v.rank OFFSET %(keep)s))
 )"""
@@ -94,6 +103,9 @@ def pages(
                 if not rows:
                     return
                 (storage_class, day), key, rank = rows[0], values["prefix"], _FIRST_RANK
+                if action.target and storage_class not in action.sources:
+                    day, key = "infinity", None
+                    continue
             rows = statements.rows(
                 _PAGE, **values, day=day, key=key, rank=rank, storage_class=storage_class
             )
@@ -125,5 +137,7 @@ def _values(bucket_id: UUID, action: Action) -> dict[str, Any]:
         "above": -1 if rule.size_greater_than is None else rule.size_greater_than,
         "below": rule.size_less_than or 2**63 - 1,
         "keep": action.keep_newer,
+        "moves": action.target is not None,
+        "sources": list(action.sources),
         "rows": PAGE_ROWS,
     }

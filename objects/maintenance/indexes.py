@@ -25,8 +25,13 @@ BY_AGE = "last_modified > '-infinity'"
 SEARCHABLE = "is_latest AND NOT is_marker AND etag <> ''"
 FILE_NAME = "lower(reverse(split_part(reverse(key), '/', 1)))"
 MEDIA_TYPE = """lower(rtrim(split_part(left(headers->>'content-type', 255), ';', 1)) COLLATE "C")"""
+# Versions that the `transition` and `restore` jobs look at.
+MOVING = "tiering ? 'target'"
+RESTORING = "(tiering ? 'restore_days' OR tiering ? 'restored_until')"
 
 INDEXES = {
+    "version_moving": f"(bucket_id, key, rank) WHERE {MOVING}",
+    "version_restoring": f"(bucket_id, key, rank) WHERE {RESTORING}",
     "version_age": f"(bucket_id, {STATE}, storage_class, {DAY}, key, rank) WHERE {BY_AGE}",
     "version_foreign": "(bucket_id, key) WHERE owner_id IS NOT NULL",
     "version_search_name": f"(bucket_id, {FILE_NAME}) WHERE {SEARCHABLE}",

@@ -16,6 +16,7 @@ import orjson
 
 from buckets.values import BucketView as BucketView
 from objects.metadata import wire
+from objects.tiers.state import UNTIERED, Tiering
 from storage_nodes.located import Located
 from tenants.principal import Caller
 
@@ -66,7 +67,7 @@ def locations_of(text: str | None) -> list[Located]:
 
 
 class VersionView:
-    """One version of a key. Everything but tags, lock and locations is fixed for good.
+    """One version of a key. Everything but tags, lock and placement is fixed for good.
 
     `long` has the parts and locations where they were too many for the look-up.
     """
@@ -135,6 +136,11 @@ class VersionView:
     def acl(self) -> str | None:
         """The canned ACL it was written with."""
         return self.extra.get("acl") if self._extra else None
+
+    @property
+    def tiering(self) -> Tiering:
+        state = self.extra.get("tiering") if self._extra else None
+        return Tiering(**state) if state else UNTIERED
 
     @property
     def locations(self) -> list[Located]:

@@ -11,6 +11,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any, Generic, TypeVar
 
+from buckets.storage_classes import REGISTERED, with_built_in
 from buckets.values import BucketView
 from core.db.pools import MISC, Lanes
 from core.observability import metrics
@@ -20,10 +21,10 @@ from tenants.principal import Caller
 
 Value = TypeVar("Value")
 
-_BUCKET = """
+_BUCKET = f"""
 SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canonical_id,
        o.display_name, b.region, b.versioning, b.storage_policy, b.ack, b.object_lock, b.created,
-       b.legacy_acls,
+       b.legacy_acls, o.drive_group, {REGISTERED},
        (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id)
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
@@ -124,7 +125,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             return None
         (
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
-            storage_policy, ack, object_lock, created, legacy_acls, documents,
+            storage_policy, ack, object_lock, created, legacy_acls, drive_group, classes, documents,
         ) = row[2:]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
@@ -141,6 +142,8 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             documents=documents or {},
             created=created,
             legacy_acls=legacy_acls,
+            drive_group=drive_group,
+            storage_classes=with_built_in(classes),
             revision=row[0],
         )
 

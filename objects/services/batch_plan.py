@@ -87,6 +87,8 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     )
     if item.operation == "restore":
         draft.acl = _restored_acl(source)
+        if target.bucket.storage_class(version.storage_class).is_remote:
+            draft.storage_class = "STANDARD"  # or the new current version would be unreadable
         draft.conditions = Conditions(if_version=item.if_version)
     elif item.if_version not in (None, version.id):
         raise PreconditionFailed("The object was overwritten meanwhile.")

@@ -59,11 +59,12 @@ async def copy(
             "The specified copy source is larger than the maximum allowable size for a copy"
             f" source: {MAX_COPY_BYTES}"
         )
+    read.require_readable(source)
     version_id = new_id()
     check_object(key, draft)
     made = described(version_id, target, key, draft)
     row = Row("put", target, key, made, conditions=draft.conditions.as_json())
-    may_share = _may_share(version, bucket.storage_policy, 0, version.size)
+    may_share = _may_share(version, made["storage_policy"], 0, version.size)
     if may_share and _has(version, checksum_algorithm):
         made["size"], made["etag"], made["checksums"] = (
             version.size,
@@ -77,7 +78,7 @@ async def copy(
             taken = await store.intake.take(
                 body,
                 replace(draft, algorithm=checksum_algorithm),
-                policy=bucket.storage_policy,
+                policy=made["storage_policy"],
                 ack=bucket.ack,
                 name=version_id,
             )
@@ -110,6 +111,7 @@ async def part_copy(
     start, stop = (0, version.size) if part is None else (part.start, part.stop)
     if stop - start > MAX_COPY_BYTES:
         raise InvalidRequest("The specified copy range is larger than a part may be.")
+    read.require_readable(source)
     draft = part_draft(Draft(), upload)
     part_id = new_id()
     if _may_share(version, upload.storage_policy, start, stop):
@@ -146,12 +148,13 @@ class PlannedCopy:
         assert source.bucket is not None
         check_object(key, draft)
         self._source, self._version, self._bucket = source, version, bucket
-        self.shares_bytes = not version.extra.get("encryption") and (
-            source.bucket.id == bucket.id or version.storage_policy == bucket.storage_policy
+        read.require_readable(source)
+        made = described(new_id(), target, key, draft)
+        self.shares_bytes = _is_shareable(version) and (
+            source.bucket.id == bucket.id or version.storage_policy == made["storage_policy"]
         )
         if not self.shares_bytes and version.size > MAX_COPY_BYTES:
             raise InvalidRequest("Use a multipart copy for over 5 GiB to another storage policy.")
-        made = described(new_id(), target, key, draft)
         self.row = Row("put", target, key, made, conditions=draft.conditions.as_json())
 
     @asynccontextmanager
@@ -166,7 +169,11 @@ class PlannedCopy:
             return
         async with aclosing(Copied(store, self._source, 0, version.size)) as body:
             taken = await store.intake.take(
-                body, Draft(), policy=bucket.storage_policy, ack=bucket.ack, name=row.body["id"]
+                body,
+                Draft(),
+                policy=row.body["storage_policy"],
+                ack=bucket.ack,
+                name=row.body["id"],
             )
         with closing(taken):
             row.body.update(size=taken.size, etag=taken.etag, checksums=taken.checksum)
@@ -191,7 +198,8 @@ class Copied:
     async def read(self) -> bytes:
         if self._reading is None:
             wanted = ByteRange(self._at, self._stop)
-            self._reading = await read.open(self._store, self._found, wanted)
+            assert self._found.version is not None
+            self._reading = await read.open_version(self._store, self._found.version, wanted)
         return bytes(await self._reading.next())
 
     async def aclose(self) -> None:
@@ -200,8 +208,13 @@ class Copied:
             await self._reading.close()
 
 
+def _is_shareable(version: VersionView) -> bool:
+    is_on_drives = version.tiering.is_local and bool(version.locations or not version.size)
+    return is_on_drives and not version.extra.get("encryption")
+
+
 def _may_share(version: VersionView, storage_policy: str, start: int, stop: int) -> bool:
-    if version.storage_policy != storage_policy or version.extra.get("encryption"):
+    if version.storage_policy != storage_policy or not _is_shareable(version):
         return False
     pieces = len(extents.cut(_located(version), start, stop))
     return pieces <= _FEW_EXTENTS + (stop - start) // _BYTES_PER_EXTENT

@@ -29,7 +29,7 @@ from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
 from objects.services import assembly
 from objects.services.assembly import ListedPart
-from objects.services.write import commit_taken
+from objects.services.write import commit_taken, policy_of_new, tiering_of_new
 from objects.store import Store
 from objects.validation import check_object, check_size
 
@@ -78,7 +78,7 @@ async def create(
             "tags": draft.tags,
             "acl": draft.acl,
             "storage_class": draft.storage_class,
-            "storage_policy": bucket.storage_policy,
+            "storage_policy": policy_of_new(found, draft.storage_class),
             "checksum_algorithm": checksum_algorithm,
             "checksum_type": checksum_type,
             "lock_hold": False,
@@ -242,6 +242,7 @@ def _version_of(
         "tags": upload.tags,
         "storage_class": upload.storage_class,
         "storage_policy": upload.storage_policy,
+        **tiering_of_new(found.bucket, upload.storage_class),
         "acl": upload.acl,
         "owner_id": owner_of_new(found.bucket, upload.owner_id, upload.acl),
         "lock_hold": False,

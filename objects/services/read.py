@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from core.errors import NotEnoughShards
+from core.errors import InvalidObjectState, NotEnoughShards
 from core.io.streams import SMALL
 from core.ranges import ByteRange
 from objects.metadata.found import Found, VersionView
 from objects.segments import Located, Stream
 from objects.store import Store
+from objects.tiers.stream import VersionStream
 
 # Up to this many bytes are read in one piece, without a stream.
 WHOLE = 1 << 20
@@ -60,14 +61,34 @@ class Reading:
 
 async def open(store: Store, found: Found, part: ByteRange | None) -> Reading:
     """Begin to read what was found; None reads all of it."""
+    return await open_version(store, require_readable(found), part)
+
+
+def require_readable(found: Found) -> VersionView:
+    """The version; `InvalidObjectState` if clients must restore it first."""
     version = found.version
     assert version is not None
+    state, name = version.tiering, version.storage_class
+    if (state.copy or state.target == name) and state.restored_until is None:
+        assert found.bucket is not None
+        tier = found.bucket.storage_class(name)
+        if tier.is_remote and not tier.read_through:
+            raise InvalidObjectState(
+                "The object is archived; restore it first.", storage_class=name
+            )
+    return version
+
+
+async def open_version(
+    store: Store, version: VersionView, part: ByteRange | None = None
+) -> Reading:
+    """Read any version from wherever it is, even if it is archived or moves meanwhile."""
     start, stop = (0, version.size) if part is None else (part.start, part.stop)
     recent = store.recent.body(version.id) if 0 < version.size <= SMALL else None
     if recent is not None:
         return Reading(version, start, stop, recent if part is None else recent[start:stop])
     if stop - start > WHOLE:
-        stream = _stream(store, version, start, stop)
+        stream = VersionStream(store, version, start, stop, version.locations)
         try:
             return Reading(version, start, stop, None, stream, await stream.next())
         except BaseException:
@@ -79,24 +100,23 @@ async def open(store: Store, found: Found, part: ByteRange | None) -> Reading:
     return Reading(version, start, stop, whole)
 
 
-def _stream(store: Store, version: VersionView, start: int, stop: int) -> Stream:
-    async def refresh() -> Sequence[Located]:
-        return await store.lookups.locations(version)
-
-    return store.segments.stream(version.locations, start, stop, refresh)
-
-
 async def read_whole(store: Store, version: VersionView, start: int, stop: int) -> bytes:
     """A short range in one piece; looks again once when its segments were rewritten meanwhile."""
     if start == stop:
         return b""
+    if version.locations:
+        try:
+            return await read_located(store, version.locations, start, stop)
+        except NotEnoughShards:
+            if fresh := await store.lookups.locations(version):
+                return await read_located(store, fresh, start, stop)
+    stream, whole = VersionStream(store, version, start, stop, ()), bytearray()
     try:
-        return await read_located(store, version.locations, start, stop)
-    except NotEnoughShards:
-        fresh = await store.lookups.locations(version)
-        if not fresh:
-            raise
-        return await read_located(store, fresh, start, stop)
+        while piece := await stream.next():
+            whole += piece
+    finally:
+        await stream.close()
+    return bytes(whole)
 
 
 async def read_located(store: Store, locations: Sequence[Located], start: int, stop: int) -> bytes:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 from uuid import UUID
 
+from buckets.values import BucketView
 from core import failpoints
-from core.errors import SlowDown
+from core.errors import InvalidStorageClass, SlowDown, StaleRevision
 from core.io.streams import Body, Whole
 from core.names import new_id
 from objects.access.ownership import owner_of_new, writer_of
@@ -17,6 +18,7 @@ from objects.metadata.commits import Outcome, Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.store import Store
+from objects.tiers.state import Tiering
 from objects.validation import check_object, check_size
 
 COMMITTED = failpoints.declare(
@@ -32,10 +34,10 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     check_object(key, draft)
     check_size(body.length, store.config.limits)
     version_id = new_id()
-    taken = await store.intake.take(
-        body, draft, policy=bucket.storage_policy, ack=bucket.ack, name=version_id
-    )
     made = described(version_id, found, key, draft)
+    taken = await store.intake.take(
+        body, draft, policy=made["storage_policy"], ack=bucket.ack, name=version_id
+    )
     made["size"] = taken.size
     made["etag"] = taken.etag
     made["checksums"] = taken.checksum
@@ -64,11 +66,29 @@ def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[st
         "metadata": draft.metadata,
         "tags": draft.tags,
         "storage_class": draft.storage_class,
-        "storage_policy": bucket.storage_policy,
+        "storage_policy": policy_of_new(found, draft.storage_class),
+        **tiering_of_new(bucket, draft.storage_class),
         "acl": draft.acl,
         "owner_id": owner_of_new(bucket, writer_of(found), draft.acl),
         "lock_hold": False,
     }
+
+
+def policy_of_new(found: Found, storage_class: str) -> str:
+    """The storage policy of a new object; `InvalidStorageClass` if there is no such class."""
+    assert found.bucket is not None
+    if storage_class in found.bucket.storage_classes:
+        return found.bucket.policy_for(storage_class)
+    if found.is_remembered:  # it may have been registered since
+        raise StaleRevision()
+    raise InvalidStorageClass(storage_class_requested=storage_class)
+
+
+def tiering_of_new(bucket: BucketView, storage_class: str) -> dict[str, Any]:
+    """An object of a remote class is written to the drives, and queued for its tier."""
+    if bucket.storage_class(storage_class).is_remote:
+        return {"tiering": Tiering(target=storage_class).to_json()}
+    return {}
 
 
 async def commit_taken(store: Store, found: Found, row: Row, taken: Taken) -> Outcome:

@@ -88,6 +88,7 @@ class DryRunSerializer(RetentionSerializer):
 class DryRunActionSerializer(Shape):
     rule = Text()
     action = Text()
+    storage_class = Text(allow_null=True, help_text="Where a transition leads.")
     objects = serializers.IntegerField()
     bytes = serializers.IntegerField()
     keys = serializers.ListField(child=Text(), help_text="Up to 100 of the keys.")

@@ -67,6 +67,8 @@ def described(version: VersionView, bucket: BucketView) -> list[Header]:
         headers.append((b"x-amz-tagging-count", str(len(version.tags)).encode()))
     if version.storage_class != "STANDARD":
         headers.append((b"x-amz-storage-class", version.storage_class.encode()))
+        if restore := version.tiering.restore_header:
+            headers.append((b"x-amz-restore", restore.encode()))
     return headers
 
 

@@ -76,7 +76,8 @@ def _asked_for(call: Call) -> VersionView:
 def _answer(call: Call, version: VersionView) -> tuple[int, list[Header], ByteRange | None]:
     """Return status, headers and the range to send; None is the whole version."""
     headers = described(version, bucket_of(call))
-    headers.append((b"x-objstore-durability", durability.of(call.found).encode()))
+    kept = durability.of(call.found) if version.tiering.is_local else "remote"
+    headers.append((b"x-objstore-durability", kept.encode()))
     if version.is_latest:
         headers += expiration_header(call, version.size, version.tags, version.last_modified)
     if not call.query and call.headers.keys().isdisjoint(_SPECIAL):

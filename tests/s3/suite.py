@@ -36,6 +36,7 @@ def suite_environment(store: LocalStore) -> dict[str, str]:
     environment = {
         "S3_ENDPOINT": store.access.endpoint.removeprefix("http://"),
         "S3_SECURE": "False",
+        "S3_STORAGE_CLASSES": "STANDARD_IA,GLACIER",
     }
     for user in USERS:
         account = create_account(store, user.lower().replace("_", "-"))
@@ -54,6 +55,9 @@ def run(suite: Path, kit: Path, arguments: list[str], home: Path) -> int:
     store = LocalStore(home, SETTINGS)
     try:
         store.start()
+        store.manage("tier", "add", "STANDARD_IA", "--storage-policy", "ec-4-2")
+        remote = ["--backend", "filesystem", "--option", f"location={home / 'tier'}"]
+        store.manage("tier", "add", "GLACIER", *remote, "--read-through")
         environment = {**os.environ, **suite_environment(store)}
         command = ["bash", str(kit / "run_s3tests.sh"), str(suite), *arguments]
         return subprocess.run(command, env=environment, check=False).returncode

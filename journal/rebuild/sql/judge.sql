@@ -52,7 +52,7 @@ DELETE FROM made USING went WHERE made.id = went.id;
 WITH amended AS (
     SELECT (e.payload #>> '{body,id}')::uuid AS id, jsonb_object_agg(s.key, s.value ORDER BY e.seq) AS wanted
     FROM event e, jsonb_each(e.payload #> '{body,set}') s
-    WHERE e.kind = 'amend' AND NOT (s.key = 'lock_hold' AND s.value = 'null')
+    WHERE e.kind IN ('amend', 'move') AND NOT (s.key = 'lock_hold' AND s.value = 'null')
     GROUP BY 1
 ), replaced AS (
     DELETE FROM made m USING amended a WHERE m.id = a.id RETURNING m AS previous, a.wanted
@@ -115,6 +115,17 @@ LEFT JOIN sent p ON e.kind = 'part' AND p.id = (e.payload #>> '{body,id}')::uuid
 CROSS JOIN LATERAL jsonb_array_elements(e.payload #> '{body,extents}')
     WITH ORDINALITY AS x (one, place)
 WHERE e.kind IN ('put', 'complete', 'part') AND (m.id IS NOT NULL OR p.id IS NOT NULL);
+
+-- The last move with extents replaces all that its version had.
+CREATE TEMP TABLE relocated ON COMMIT DROP AS
+SELECT DISTINCT ON (m.id) m.id, e.payload #> '{body,extents}' AS extents
+FROM event e JOIN made m ON m.id = (e.payload #>> '{body,id}')::uuid
+WHERE e.kind = 'move' AND e.payload -> 'body' ? 'extents' ORDER BY m.id, e.seq DESC;
+DELETE FROM lying USING relocated r WHERE lying.version_id = r.id;
+INSERT INTO lying (version_id, position, segment_id, "offset", record_size, skip, length)
+SELECT r.id, x.place - 1, (x.one ->> 0)::uuid, (x.one ->> 1)::bigint, (x.one ->> 2)::bigint,
+       (x.one ->> 3)::bigint, (x.one ->> 4)::bigint
+FROM relocated r, jsonb_array_elements(r.extents) WITH ORDINALITY AS x (one, place);
 
 -- Where records were moved to.
 CREATE TEMP TABLE moved ON COMMIT DROP AS

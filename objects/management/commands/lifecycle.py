@@ -25,6 +25,6 @@ class Command(NounCommand):
         result = preview(control.get(options["bucket"]), None, at=at)
         if options["json"]:
             return asdict(result)
-        columns = ("rule", "action", "objects", "bytes")
+        columns = ("rule", "action", "storage_class", "objects", "bytes")
         rows = [{name: getattr(one, name) for name in columns} for one in result.actions]
         return table(rows) + ("" if result.complete else "\nStopped early: these are lower bounds.")

@@ -274,12 +274,12 @@ def test_the_command_refuses_in_a_sentence(source: Source, tmp_path: Path) -> No
         call_command("rebuild", "--drive", str(tmp_path), "--json")
 
 
-@pytest.mark.parametrize("journal", ["journal-1", "journal-1-moved"])
+@pytest.mark.parametrize("journal", ["journal-1", "journal-1-moved", "journal-1-tiers"])
 @pytest.mark.parametrize("snapshot", ["newest", "older"])
 def test_the_journal_an_earlier_version_wrote_is_rebuilt(
     django_db_blocker: session.Blocker, tmp_path: Path, journal: str, snapshot: str
 ) -> None:
-    """`tests/golden` keeps two with every kind of change; later versions must read them."""
+    """`tests/golden` keeps journals with every kind of change; later versions must read them."""
     drive = tmp_path / "drive"
     (drive / "journal").mkdir(parents=True)
     files = sorted((GOLDEN / journal).glob("*-*"))

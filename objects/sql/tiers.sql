@@ -1,0 +1,57 @@
+-- Moving one version between storage classes, policies and remote tiers.
+
+-- Called by commit_versions with the key locked. `body`: bucket_id, key, version_id, `expected` and `set`
+-- (storage_class, storage_policy and tiering, before and after), and optionally `extents` and `event`.
+CREATE OR REPLACE FUNCTION commit_move(body jsonb) RETURNS commit_outcome LANGUAGE plpgsql AS $$
+DECLARE
+    old version;
+    moved version;
+    result commit_outcome;
+BEGIN
+    result.outcome := 'precondition';
+    SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid;
+    IF NOT FOUND OR body -> 'expected' <> jsonb_build_object(
+        'storage_class', old.storage_class, 'storage_policy', old.storage_policy, 'tiering', old.tiering
+    ) THEN
+        RETURN result;
+    END IF;
+    moved := jsonb_populate_record(old, body -> 'set');
+    IF moved.tiering ->> 'copy' <> coalesce(old.tiering ->> 'copy', '') THEN
+        UPDATE remote_copy SET state = 'live', changed = now()
+        WHERE id = (moved.tiering ->> 'copy')::uuid AND state = 'writing';
+        IF NOT FOUND THEN
+            RETURN result;
+        END IF;
+    END IF;
+    UPDATE version
+    SET storage_class = moved.storage_class, storage_policy = moved.storage_policy, tiering = moved.tiering
+    WHERE id = old.id;
+    IF body ? 'extents' THEN
+        DELETE FROM extent WHERE version_id = old.id;
+        PERFORM add_extents(old.id, NULL, body -> 'extents');
+    END IF;
+    IF moved.tiering ->> 'copy' IS NULL
+       AND old.size <> (SELECT coalesce(sum(length), 0) FROM extent WHERE version_id = old.id) THEN
+        RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);
+    END IF;
+    IF moved.tiering ? 'restore_days' THEN
+        PERFORM owe('restore', '');
+    END IF;
+    result := ROW('done', old.id, nextval('version_seq'), old.last_modified, old.is_null, false, 0, 0, 0);
+    INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
+        'move', old.bucket_id, old.key, result.seq,
+        body - '{bucket_id, key, version_id, expected}'::text[]
+        || jsonb_build_object('id', old.id, 'is_null', old.is_null, 'size', old.size, 'etag', old.etag));
+    RETURN result;
+END
+$$;
+
+-- A trigger, so that every way of deleting or overwriting a version releases its remote copy.
+CREATE OR REPLACE FUNCTION release_remote_copy() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF NEW.tiering -> 'copy' IS DISTINCT FROM OLD.tiering -> 'copy' THEN
+        UPDATE remote_copy SET state = 'released', changed = now() WHERE id = (OLD.tiering ->> 'copy')::uuid;
+    END IF;
+    RETURN NULL;
+END
+$$;

@@ -1,0 +1,1 @@
+"""Storage tiers: registering classes, moving versions between them, and restoring archives."""

@@ -1,0 +1,220 @@
+"""What operators do: register storage classes, pin tenants and re-encode buckets."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+from django.db import transaction
+from django.db.models import F, Max
+
+from buckets import control as buckets
+from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.models import BucketDocument, StorageClass
+from buckets.storage_classes import BUILT_IN, CLASS_NAME, STANDARD
+from core.errors import (
+    DeleteConflict,
+    EntityAlreadyExists,
+    InvalidArgument,
+    NoSuchEntity,
+    TierUnavailable,
+)
+from core.io import bridge
+from core.names import check_bucket_name
+from django_common import statements
+from jobs.catalogue import REENCODE
+from jobs.enqueue import enqueue
+from jobs.models import Job
+from objects.maintenance.indexes import BY_AGE, MOVING, STATE
+from objects.models import RemoteCopy
+from objects.tiers import remote
+from storage_nodes.cluster import groups
+from storage_nodes.policy import policy
+from tenants import audit
+from tenants.models import Tenant
+
+MAX_CLASSES = 50
+MAX_COLDNESS = 10_000
+MAX_OPTIONS_BYTES = 64 << 10
+_PROBE_TIMEOUT_S = 30
+_LABELS_IN_USE = f"""
+    SELECT EXISTS (SELECT FROM bucket b, LATERAL (
+               SELECT FROM version WHERE bucket_id = b.id AND {STATE} IN ('c', 'n')
+                  AND storage_class = %(name)s AND {BY_AGE} LIMIT 1) v)
+        OR EXISTS (SELECT FROM version WHERE {MOVING} AND tiering ->> 'target' = %(name)s)
+        OR EXISTS (SELECT FROM upload WHERE state = 'open' AND storage_class = %(name)s)
+"""
+
+
+def listing() -> list[StorageClass]:
+    """All classes from hot to cold. Built-in ones that are not registered are unsaved rows."""
+    rows = {name: StorageClass(name=name, coldness=one.coldness) for name, one in BUILT_IN.items()}
+    rows |= StorageClass.objects.in_bulk()
+    return sorted(rows.values(), key=lambda row: (row.coldness, row.name))
+
+
+def add(
+    name: str,
+    *,
+    storage_policy: str = "",
+    backend: str = "",
+    options: Mapping[str, Any] | None = None,
+    read_through: bool = False,
+    coldness: int | None = None,
+    actor: str,
+) -> StorageClass:
+    """Map a class to a storage policy or to a remote, which is tested first."""
+    name = _normalized(name)
+    if name == STANDARD:
+        raise InvalidArgument("STANDARD always uses the bucket's storage policy.")
+    if bool(storage_policy) == bool(backend):
+        raise InvalidArgument("Give either a storage policy or a backend.")
+    if coldness is not None and not 1 <= coldness <= MAX_COLDNESS:
+        raise InvalidArgument(f"The coldness must be between 1 and {MAX_COLDNESS}.")
+    _check_vacant(name)
+    row = StorageClass(name=name, backend=backend.strip())
+    row.coldness = coldness or _default_coldness(row)
+    _configure(row, storage_policy, (options or {}) if backend else options, read_through)
+    with transaction.atomic():
+        _publish(actor, "add", row)
+        _check_vacant(name)
+        row.save(force_insert=True)
+    return row
+
+
+def update(
+    name: str,
+    *,
+    storage_policy: str = "",
+    options: Mapping[str, Any] | None = None,
+    read_through: bool | None = None,
+    actor: str,
+) -> StorageClass:
+    """Change what is given. Options are replaced as a whole."""
+    row = _registered(name)
+    if not (changed := _configure(row, storage_policy, options, read_through)):
+        raise InvalidArgument("Give a storage policy, options or read-through.")
+    with transaction.atomic():
+        _publish(actor, "update", _registered(name), fields=changed)
+        row.save(update_fields=changed)
+    return row
+
+
+@transaction.atomic
+def remove(name: str, *, actor: str) -> None:
+    """Remove an unused class. A built-in one becomes a plain label again."""
+    row = _registered(name)
+    if RemoteCopy.objects.filter(tier=row).exists():
+        raise DeleteConflict(f"{row.name} still holds remote copies.")
+    if row.name not in BUILT_IN:
+        if statements.one(_LABELS_IN_USE, name=row.name):
+            raise DeleteConflict(f"Objects or uploads still have the class {row.name}.")
+        rules = BucketDocument.objects.filter(
+            kind=LifecycleConfiguration.KIND, body__contains=f'"storage_class": "{row.name}"'
+        ).first()
+        if rules is not None:
+            raise DeleteConflict(f"A lifecycle rule of {rules.bucket.name} names {row.name}.")
+    _publish(actor, "remove", row)
+    row.delete()
+
+
+@transaction.atomic
+def pin(tenant: Tenant, group: str | None, *, actor: str) -> None:
+    """Write the tenant's new data to one drive group, whatever its policies say. None unpins."""
+    tenant.drive_group = "" if group is None else groups.existing(group)
+    tenant.save(update_fields=["drive_group"])
+    audit.record(actor, "tenant.pin", tenant.name, drive_group=tenant.drive_group)
+
+
+@transaction.atomic
+def reencode(bucket_name: str, storage_policy: str | None = None, *, actor: str) -> Job:
+    """Queue the rewriting of a bucket's versions, after setting its policy if one is given."""
+    check_bucket_name(bucket_name)
+    bucket = buckets.get(bucket_name)
+    if storage_policy:
+        buckets.set_durability(bucket.id, storage_policy=storage_policy, actor=actor)
+    enqueue(REENCODE, bucket.name)
+    audit.record(actor, "bucket.reencode", bucket.name)
+    return Job.objects.get(family=REENCODE.name, key=bucket.name)
+
+
+def _configure(
+    row: StorageClass,
+    storage_policy: str,
+    options: Mapping[str, Any] | None,
+    read_through: bool | None,
+) -> list[str]:
+    """Validate and set what is given; return the fields' names."""
+    if row.backend and storage_policy:
+        raise InvalidArgument("A remote tier has no storage policy.")
+    if not row.backend and (options is not None or read_through):
+        raise InvalidArgument("Only a remote tier has options and read-through.")
+    changed = []
+    if storage_policy:
+        groups.existing(policy(storage_policy).group)
+        row.storage_policy = policy(storage_policy).name
+        changed.append("storage_policy")
+    if read_through is not None:
+        row.read_through = read_through
+        changed.append("read_through")
+    if options is not None:
+        row.options = remote.seal_options(row.name, options)
+        if len(row.options) > MAX_OPTIONS_BYTES:
+            raise InvalidArgument("The options may take at most 64 KiB.")
+        has_copies = RemoteCopy.objects.filter(tier_id=row.name).exists()
+        bridge.run(_probe(remote.RemoteTier(row.name, row.backend, options), has_copies))
+        changed.append("options")
+    return changed
+
+
+async def _probe(tier: remote.RemoteTier, has_copies: bool) -> None:
+    try:
+        async with asyncio.timeout(_PROBE_TIMEOUT_S):
+            if has_copies:
+                await tier.check()
+            await tier.prepare()
+    except TierUnavailable as error:
+        hint = "The options must lead to the tier's existing data. " if has_copies else ""
+        raise InvalidArgument(hint + error.message) from error
+    except TimeoutError:
+        raise InvalidArgument(f"The tier did not answer within {_PROBE_TIMEOUT_S} s.") from None
+
+
+def _publish(actor: str, verb: str, row: StorageClass, **detail: Any) -> None:
+    """Gateways cache the classes with each bucket until its tenant's revision changes."""
+    statements.changed("LOCK TABLE tenant IN SHARE ROW EXCLUSIVE MODE")
+    Tenant.objects.update(revision=F("revision"))
+    audit.record(actor, f"storage_class.{verb}", row.name, **detail)
+
+
+def _default_coldness(row: StorageClass) -> int:
+    """After the classes added earlier: local ones follow STANDARD_IA, remote ones GLACIER."""
+    if row.name in BUILT_IN:
+        return BUILT_IN[row.name].coldness
+    base = BUILT_IN["GLACIER" if row.backend else "STANDARD_IA"].coldness
+    peers = StorageClass.objects.filter(coldness__range=(base, base + MAX_CLASSES))
+    return int(peers.aggregate(top=Max("coldness", default=base))["top"]) + 1
+
+
+def _check_vacant(name: str) -> None:
+    if StorageClass.objects.filter(name=name).exists():
+        raise EntityAlreadyExists(f"The storage class {name} is already registered.")
+    if StorageClass.objects.count() >= MAX_CLASSES:
+        raise InvalidArgument(f"At most {MAX_CLASSES} storage classes can be registered.")
+
+
+def _registered(name: str) -> StorageClass:
+    row = StorageClass.objects.filter(name=_normalized(name)).first()
+    if row is None:
+        raise NoSuchEntity(f"The storage class {name} is not registered.")
+    return row
+
+
+def _normalized(text: str) -> str:
+    name = text.strip().upper()
+    if not CLASS_NAME.fullmatch(name):
+        raise InvalidArgument(
+            "A class name has up to 64 letters, digits, hyphens or underscores, a letter first."
+        )
+    return name

@@ -1,0 +1,67 @@
+"""A version's tiering state, as kept in `version.tiering`. Pure."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from email.utils import format_datetime
+from typing import Any, NamedTuple
+
+from buckets.storage_classes import STANDARD
+from core import clock
+from core.config import config
+
+_REAL_DAY_S = 86_400
+
+
+class Tiering(NamedTuple):
+    # The class that the `transition` job is to move the version to.
+    target: str | None = None
+    # The id of its `RemoteCopy`.
+    copy: str | None = None
+    # Set until the `restore` job has fetched it.
+    restore_days: int | None = None
+    # Unix time from which the restored local copy may be dropped.
+    restored_until: int | None = None
+
+    def to_json(self) -> dict[str, Any] | None:
+        return {name: value for name, value in self._asdict().items() if value} or None
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the drives hold the data."""
+        return self.copy is None or self.restored_until is not None
+
+    @property
+    def is_restoring(self) -> bool:
+        return self.restore_days is not None or self.target == STANDARD
+
+    @property
+    def restore_header(self) -> str | None:
+        """The value of `x-amz-restore`."""
+        if self.is_restoring:
+            return 'ongoing-request="true"'
+        if self.restored_until is None:
+            return None
+        expiry = format_datetime(datetime.fromtimestamp(self.restored_until, UTC), usegmt=True)
+        return f'ongoing-request="false", expiry-date="{expiry}"'
+
+    def restored_for(self, days: int) -> Tiering:
+        """As in S3, expiry is rounded up to midnight UTC; a shortened day is not rounded."""
+        day_s = config().lifecycle.day_s
+        until = int((clock.now() + timedelta(seconds=days * day_s)).timestamp())
+        until += -until % _REAL_DAY_S if day_s == _REAL_DAY_S else 1
+        return self._replace(restore_days=None, restored_until=until)
+
+
+UNTIERED = Tiering()
+
+
+class Placement(NamedTuple):
+    """The columns of a version that a move changes."""
+
+    storage_class: str
+    storage_policy: str
+    tiering: Tiering = UNTIERED
+
+    def to_json(self) -> dict[str, Any]:
+        return self._asdict() | {"tiering": self.tiering.to_json()}

@@ -1,0 +1,107 @@
+"""Streams a version from the drives or its remote copy, following it if it moves meanwhile."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from uuid import UUID
+
+from core.db.pools import MISC
+from core.errors import NotEnoughShards, TierUnavailable
+from core.io import progress
+from core.io.streams import PIECE
+from objects.metadata.found import VersionView, locations_of
+from objects.segments import Buffer, Located, Stream
+from objects.store import Store
+from objects.tiers import remote
+
+_WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
+_COPY = """
+    SELECT c.chunk_bytes, t.name, t.backend, t.options
+    FROM remote_copy c, LATERAL (SELECT * FROM storage_class WHERE name = c.tier_id OFFSET 0) t
+    WHERE c.id = %s
+"""
+
+
+class VersionStream:
+    __slots__ = ("_at", "_copy", "_source", "_stop", "_store", "_version")
+
+    def __init__(
+        self,
+        store: Store,
+        version: VersionView,
+        start: int,
+        stop: int,
+        locations: Sequence[Located],
+    ) -> None:
+        self._store, self._version, self._at, self._stop = store, version, start, stop
+        # The remote copy being read, or None for the drives.
+        self._copy = None if locations else version.tiering.copy
+        self._source = self._open(locations)
+
+    async def next(self) -> Buffer:
+        try:
+            piece = await self._read()
+        except (NotEnoughShards, TierUnavailable):
+            if not await self._relocate():
+                raise
+            piece = await self._read()
+        self._at += len(piece)
+        return piece
+
+    async def close(self) -> None:
+        if self._source is not None:
+            await self._source.close()
+
+    async def _read(self) -> Buffer:
+        if self._source is None:
+            raise NotEnoughShards("The data no longer exists.")
+        return await self._source.next()
+
+    def _open(self, locations: Sequence[Located]) -> Stream | None:
+        if self._copy is not None:
+            return _RemoteStream(self._store, UUID(self._copy), self._at, self._stop)
+        if not locations:
+            return None
+        refresh = partial(self._store.lookups.locations, self._version)
+        return self._store.segments.stream(locations, self._at, self._stop, refresh)
+
+    async def _relocate(self) -> bool:
+        """Switch to a source other than the one that failed, if there is one."""
+        row = await self._store.lanes.fetch_one(MISC, _WHERE, (self._version.id,))
+        if row is None:
+            return False
+        copy, locations = row
+        if copy != self._copy:
+            self._copy = copy
+        elif locations and (self._copy or self._source is None):
+            self._copy = None
+        else:
+            return False
+        await self.close()
+        self._source = self._open(locations_of(locations))
+        return True
+
+
+class _RemoteStream:
+    """Holds one verified chunk at a time."""
+
+    def __init__(self, store: Store, copy_id: UUID, start: int, stop: int) -> None:
+        self._store, self._copy_id, self._at, self._stop = store, copy_id, start, stop
+        self._chunk = memoryview(b"")
+
+    async def next(self) -> bytes:
+        if not self._chunk and self._at < self._stop:
+            row = await self._store.lanes.fetch_one(MISC, _COPY, (self._copy_id,))
+            if row is None:
+                raise TierUnavailable("The remote copy no longer exists.")
+            index, skip = divmod(self._at, row[0])
+            content = await remote.connect(*row[1:]).get(remote.blob_name(self._copy_id, index))
+            progress.advance()
+            self._chunk = memoryview(content)[skip : skip + self._stop - self._at]
+            self._at += len(self._chunk)
+        piece, self._chunk = self._chunk[:PIECE], self._chunk[PIECE:]
+        return bytes(piece)
+
+    async def close(self) -> None:
+        self._chunk, self._at = memoryview(b""), self._stop

@@ -1,0 +1,125 @@
+"""Storage classes, restoring archived objects, re-encoding buckets and pinning tenants."""
+
+from __future__ import annotations
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from objects.access.absence import absence_error
+from objects.tiers import control, restore
+from rest.fields import Key
+from rest.pagination import page_of
+from rest.router import route
+from rest.serializers import Shape
+from rest.views import ApiView, DataView, call
+
+
+class StorageClassChangeSerializer(Shape):
+    storage_policy = serializers.CharField(required=False, allow_blank=True, max_length=64)
+    options = serializers.DictField(required=False, write_only=True, help_text="Of the backend.")
+    read_through = serializers.BooleanField(required=False)
+
+
+class StorageClassSerializer(StorageClassChangeSerializer):
+    name = serializers.CharField(max_length=64)
+    backend = serializers.CharField(required=False, allow_blank=True, max_length=200)
+    coldness = serializers.IntegerField(required=False)
+
+
+class ArchiveRestoreSerializer(Shape):
+    key = Key()
+    version_id = serializers.CharField(required=False)
+    days = serializers.IntegerField(
+        allow_null=True, min_value=1, max_value=restore.MAX_DAYS, help_text="null: permanently."
+    )
+
+
+class ReencodeSerializer(Shape):
+    storage_policy = serializers.CharField(required=False, max_length=64)
+
+
+class ReencodeJobSerializer(Shape):
+    job_id = serializers.UUIDField()
+
+
+class TenantPinSerializer(Shape):
+    drive_group = serializers.CharField(allow_null=True, max_length=64)
+
+
+@route("storage-classes")
+class StorageClassListView(ApiView):
+    @extend_schema(responses=page_of(StorageClassSerializer))
+    def get(self, request: Request) -> Response:
+        """List all storage classes from hot to cold."""
+        results = StorageClassSerializer(control.listing(), many=True).data
+        return Response({"results": results, "next_cursor": None})
+
+    @extend_schema(request=StorageClassSerializer, responses={201: StorageClassSerializer})
+    def post(self, request: Request) -> Response:
+        """Map a class to a storage policy or a remote backend."""
+        row = control.add(**self.body(StorageClassSerializer), actor=self.identity.actor)
+        return Response(StorageClassSerializer(row).data, status=201)
+
+
+@route("storage-classes/<str:name>")
+class StorageClassView(ApiView):
+    @extend_schema(request=StorageClassChangeSerializer, responses=StorageClassSerializer)
+    def patch(self, request: Request, name: str) -> Response:
+        """Change a class. Options are replaced as a whole."""
+        given = self.body(StorageClassChangeSerializer)
+        row = control.update(name, **given, actor=self.identity.actor)
+        return Response(StorageClassSerializer(row).data)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, name: str) -> Response:
+        """Remove an unused class."""
+        control.remove(name, actor=self.identity.actor)
+        return Response(status=204)
+
+
+@route("buckets/<str:bucket>/archive/restore")
+class ArchiveRestoreView(DataView):
+    @extend_schema(request=ArchiveRestoreSerializer, responses={200: None, 202: None})
+    def post(self, request: Request, bucket: str) -> Response:
+        """Make an archived object readable (202), or change when its restore expires (200)."""
+        given = self.body(ArchiveRestoreSerializer)
+        key, version_id = given["key"], given.get("version_id")
+        client = self.client(query={"versionId": version_id} if version_id else {})
+        found = self.authorize(
+            "s3:RestoreObject",
+            bucket,
+            key,
+            version_id=version_id,
+            wants_version=True,
+            client=client,
+        )
+        if found.version is None or found.version.is_marker:
+            raise absence_error(found, client, "POST", key)
+        return Response(status=202 if call(restore.request, found, given["days"]) else 200)
+
+
+@route("buckets/<str:bucket>/reencode")
+class ReencodeView(ApiView):
+    @extend_schema(request=ReencodeSerializer, responses={202: ReencodeJobSerializer})
+    def post(self, request: Request, bucket: str) -> Response:
+        """Rewrite existing versions under the bucket's storage policy, or under a new one."""
+        job = control.reencode(bucket, **self.body(ReencodeSerializer), actor=self.identity.actor)
+        return Response({"job_id": job.id}, status=202)
+
+
+@route("tenants/<str:tenant>/drive-group")
+class TenantPinView(ApiView):
+    @extend_schema(responses=TenantPinSerializer)
+    def get(self, request: Request, tenant: str) -> Response:
+        """The drive group that the tenant is pinned to."""
+        row = self.identity.acting_user(tenant).tenant
+        return Response({"drive_group": row.drive_group or None})
+
+    @extend_schema(request=TenantPinSerializer, responses=TenantPinSerializer)
+    def put(self, request: Request, tenant: str) -> Response:
+        """Pin the tenant's new data to a drive group; null unpins it."""
+        row = self.identity.acting_user(tenant).tenant
+        control.pin(row, self.body(TenantPinSerializer)["drive_group"], actor=self.identity.actor)
+        return Response({"drive_group": row.drive_group or None})

@@ -1,0 +1,34 @@
+"""Moves, remote copies and restores survive a rebuild."""
+
+from objects.tiers import control, moves, restore
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import take_snapshot
+
+
+def test_every_stage_of_tiering_is_rebuilt(source, tmp_path):
+    options = {"location": str(tmp_path / "tier")}
+    control.add("GLACIER", backend="filesystem", options=options, actor="test")
+    space = source.bucket("")
+    stages = [
+        (moves.transition,),
+        (restore.request, 1),
+        (moves.update_restore,),
+        (moves.reencode,),
+        (restore.request, None),
+        (moves.transition,),
+    ]
+    keys = [str(number) for number in range(len(stages) + 1)]
+    for key in keys:
+        source.run(space.put(key, b"content", storage_class="GLACIER"))
+    for number, (move, *arguments) in enumerate(stages, start=1):
+        if move is moves.reencode:
+            take_snapshot()
+            control.reencode(space.bucket, "rep-3", actor="test")
+        for key in keys[number:]:
+            assert source.run(move(space.store, source.do(space, "look", key), *arguments))
+    source.run(space.put("late", b"content", storage_class="GLACIER"))
+    assert source.run(moves.transition(space.store, source.do(space, "look", "late")))
+    copy_changes()
+
+    assert source.rebuild().unknown_kinds == {}
+    source.check()
