@@ -127,7 +127,7 @@ def test_the_owner_is_not_refused_the_same_requests(
     if not is_implemented(row):
         assert [told(answer) for answer in answers if answer.status == 403] == []
     elif row.name != "AbortMultipartUpload":  # there is nothing to abort a second time
-        allowed = OWNER_IS_TOLD.get(row.name, {200, 204, 206})
+        allowed = OWNER_IS_TOLD.get(row.name, {200, 202, 204, 206})
         assert [told(answer) for answer in answers if answer.status not in allowed] == []
 
 

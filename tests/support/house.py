@@ -123,7 +123,9 @@ class House:
         """One more object, and an upload under its key, in the owner's bucket."""
         key = f"key-{random_hex(8)}"
         path = f"/{self._bucket.name}/{key}"
-        made = self.ask(self.owner, "PUT", path, b"content", {"x-amz-meta-a": "b"})
+        # An unmapped archive class can be both read and restored.
+        headers = {"x-amz-meta-a": "b", "x-amz-storage-class": "GLACIER"}
+        made = self.ask(self.owner, "PUT", path, b"content", headers)
         assert made.status == 200, made.body
         begun = self.ask(self.owner, "POST", f"{path}?uploads=")
         upload = begun.body.partition(b"<UploadId>")[2].partition(b"<")[0].decode()
