@@ -9,6 +9,7 @@ from django.core.management import CommandError
 from django.db import connection
 
 from core import config as configuration
+from jobs.models import Job
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node
 from storage_nodes.segment_models import Segment
@@ -168,3 +169,36 @@ def _report_error(node: RunningNode) -> None:
     node.start()
     with connection.cursor() as cursor:
         cursor.execute("update node set address = %s", [node.address])
+
+
+def test_maintenance_commands_queue_their_jobs(three_zones):
+    drained = run_json("drive", "drain", "--node", "node-1")
+    assert [line["state"] for line in drained] == ["draining"] * 4
+    assert "draining" not in run("drive", "undrain", "--node", "node-1")
+    run("drive", "scrub", three_zones[0].path)
+    run("cluster", "reclaim", "--no-wait")
+
+    assert sorted(Job.objects.values_list("family", flat=True)) == ["reclaim", "scrub"]
+    assert "stay readable" in run("durability", "what-if", "--node", "node-1", "node-2")
+    assert run_json("durability", "cluster")["levels"] == []
+
+
+def test_group_names_are_normalized_and_bad_ones_change_nothing(three_zones, tmp_path):
+    assert run_json("drive", "group", three_zones[0].path, " Cold")["group"] == "cold"
+    (empty := tmp_path / "empty").mkdir()
+    with pytest.raises(CommandError, match="group's name"):
+        run("drive", "add", str(empty), "--group", "a@b")
+
+    assert not list(empty.iterdir())
+    assert [one["drives"] for one in run_json("cluster", "status")["groups"]] == [1, 11]
+
+
+def test_the_admin_drains_a_drive_but_not_all(three_zones, admin_client):
+    def act(action, drives):
+        form = {"action": action, "_selected_action": [drive.pk for drive in drives]}
+        return admin_client.post("/admin/storage_nodes/drive/", form, follow=True).content
+
+    assert b"Add drives first" in act("drain", three_zones)
+    assert b"Scrubbing 1 drive" in act("scrub", three_zones[:1])
+    act("drain", three_zones[:1])
+    assert Drive.objects.get(state="draining") == three_zones[0]
