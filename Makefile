@@ -11,7 +11,7 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run test test-quick lint types format bench chaos clients conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions test test-quick lint types format bench chaos clients conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -36,6 +36,9 @@ $(VENV)/.installed-dev: $(STAMP) requirements/dev.txt
 
 run: venv ## Start the whole store on this machine (Ctrl-C stops it, a second run resumes it)
 	@exec $(PYTHON) -m objstore_site.local $(ARGS)
+
+run-regions: venv ## Start two stores that replicate the bucket `shared` to each other
+	@exec $(PYTHON) -m objstore_site.local.regions $(ARGS)
 
 # What tests need beyond `make venv`, and a store does not: clients that are large, or want another botocore.
 $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clients-s3fs.txt

@@ -111,6 +111,12 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
                 "cannot be changed.",
                 bucket_name=bucket.name,
             )
+        rules = BucketDocument.objects.filter(bucket=bucket, kind="replication")
+        if status != ENABLED and rules.exists():
+            raise InvalidBucketState(
+                "Remove the bucket's replication rules before suspending versioning.",
+                bucket_name=bucket.name,
+            )
         if bucket.versioning != status:
             bucket.versioning = status
             bucket.save(update_fields=["versioning"])

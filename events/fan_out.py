@@ -91,14 +91,8 @@ def _follow_rules(change: RowChange, known: dict[UUID, Notifications]) -> None:
 
 
 def _resume(reason: str) -> None:
-    """Events cannot be made again from the store's state, so go on with the changes still kept.
-
-    After a failover that is all of them. After a rebuild, a restore or a long lag, some are lost.
-    """
-    cursor = FeedCursor.objects.filter(name=CONSUMER)
-    position = cursor.filter(xid__lte=feed.horizon()).values("xid", "change_id").first()
-    feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
-    cursor.update(**(position or {"xid": 0, "change_id": 0}))
+    """Events cannot be made again from the store's state, so a gap can only be reported."""
+    feed.resume(CONSUMER)
     _load_rules()
     log.warning("Events may have been missed: %s", reason)
     audit.record("system", "events.gap", CONSUMER, reason=reason)

@@ -49,7 +49,7 @@ def record(
 ) -> dict[str, Any]:
     context, body = change.context or _UNKNOWN, change.body
     subject = {"key": quote_plus(change.key, safe="/"), "sequencer": f"{change.seq:016X}"}
-    if "etag" in body:
+    if body.get("etag"):
         subject |= {"size": body["size"], "eTag": body["etag"]}
     if change.version_id and not body.get("is_null"):
         subject["versionId"] = change.version_id.hex

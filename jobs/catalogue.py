@@ -172,6 +172,32 @@ DELIVER = Family(
     does="Sends queued notifications to a target.",
     subject="event target",
 )
+REPLICATION = Family(
+    name="replication",
+    does="Adds new changes to the replication backlog.",
+    every_s=1,
+)
+REPLICATE = Family(
+    name="replicate",
+    does="Sends a link's backlog to its destination.",
+    subject="link",
+    backoff_max_s=20.0,
+)
+REPLICATION_RESYNC = Family(
+    name="replication_resync",
+    does="Updates a bucket's backlog after its rules changed or the feed had a gap.",
+    subject="bucket",
+)
+REPLICATION_VERIFY = Family(
+    name="replication_verify",
+    does="Compares a bucket with a replication destination.",
+    subject="link and mode",
+)
+IMPORT = Family(
+    name="imports",
+    does="Imports buckets from another store.",
+    subject="import",
+)
 USAGE = Family(
     name="usage",
     does="Aggregates usage deltas into bucket totals.",

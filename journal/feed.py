@@ -137,6 +137,17 @@ def finish_resync(name: str, generation: UUID) -> None:
 
 
 @transaction.atomic
+def resume(name: str) -> None:
+    """After `ResyncRequired`, go on with the changes that are still kept.
+
+    After a failover that is all of them. After a rebuild, a restore or a long lag, some are lost.
+    """
+    position = _named(name).filter(xid__lte=horizon()).values("xid", "change_id").first()
+    finish_resync(name, begin_resync(name))
+    _named(name).update(**(position or {"xid": 0, "change_id": 0}))
+
+
+@transaction.atomic
 def request_resync(name: str, actor: str) -> None:
     """Make a consumer resync at its next read."""
     if not _expire(_named(name), "An operator requested a resync."):

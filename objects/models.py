@@ -49,6 +49,11 @@ class Version(models.Model):
     superseded_at = models.DateTimeField(null=True)
     replication = models.TextField(null=True)
     tiering = models.JSONField(null=True, help_text="Queued move, remote copy and restore.")
+    ordinal = models.BigIntegerField(null=True, help_text="Orders versions of one second.")
+    source_id = models.UUIDField(
+        null=True, help_text="A replica's id at its source, if it differs."
+    )
+    amended_at = models.DateTimeField(null=True, help_text="When tags or ACL last changed.")
 
     class Meta:
         db_table = "version"

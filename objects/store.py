@@ -120,7 +120,7 @@ class Store:
                 return outcome
             if found.is_remembered:
                 raise StaleRevision()
-            row.decision = (await self.decide_again(found)).decision
+            row.decide(await self.decide_again(found))
             outcome = await self.commits.commit(row, group)
         raise SlowDown()
 

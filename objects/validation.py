@@ -28,6 +28,15 @@ MAX_METADATA_BYTES = 2048
 _HEADER_NAME = re.compile(r"[-!#$%&'*+.^_`|~0-9a-z]*")
 # Header values are stored as their bytes, one Latin-1 character for each.
 _HEADER_VALUE = re.compile("[\t\x20-\x7e\x80-\xff]*")
+STORED_HEADERS = (
+    "content-type",
+    "content-encoding",
+    "content-disposition",
+    "content-language",
+    "cache-control",
+    "expires",
+    "x-amz-website-redirect-location",
+)
 
 
 def check_object(key: str, draft: Draft) -> None:

@@ -42,6 +42,7 @@ INSTALLED_APPS = [
     "objects",
     "journal",
     "events",
+    "replication",
     "workers",
 ]
 

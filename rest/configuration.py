@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +16,7 @@ from buckets import control
 from buckets.configuration.bucket import D
 from buckets.values import BucketView
 from core.errors import NoSuchConfiguration, PreconditionFailed
-from objects.authorization import require
+from objects.access.request import Client
 from objects.conditions import names
 from objects.metadata.found import Found
 from objects.services import buckets
@@ -66,7 +66,7 @@ def part(
     *,
     delete_action: str | None = None,
     headers: Callable[[Json], Mapping[str, str]] = lambda _: {},
-    further_actions: Callable[[Json, BucketView], Sequence[str]] = lambda *_: (),
+    check: Callable[[Found, Client, BucketView, Json], None] = lambda *_: None,
     change_role: str | None = None,
 ) -> None:
     """Serve `buckets/{bucket}/NAME`. `headers` gives the S3 headers that a body stands for."""
@@ -87,8 +87,7 @@ def part(
             found = self.authorize(put_action, bucket, client=client, tags=given.get("tags"))
             with buckets.changing(found) as current:
                 _check_conditions(request, storage.read(current))
-                for action in further_actions(given, current):
-                    require(found, client, action)
+                check(found, client, current, given)
                 storage.write(found, current, given)
                 return _response(storage.read(control.get(bucket)))
 

@@ -70,6 +70,7 @@ def describe(version: VersionView) -> dict[str, str]:
         **{_METADATA + name: value for name, value in version.metadata.items()},
         **cache_headers(version),
         **_SANDBOX,
+        **({"x-amz-replication-status": version.replication} if version.replication else {}),
         **({"x-amz-restore": restore} if restore else {}),
         "accept-ranges": "bytes",
         "content-length": str(version.size),

@@ -135,7 +135,7 @@ class Reply:
 
 Handler = Callable[[Call, Any], Awaitable[Reply]]
 Level = Literal["service", "control", "bucket", "object"]
-BodyKind = Literal["none", "xml", "payload", "form"]
+BodyKind = Literal["none", "xml", "payload", "form", "replica"]
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -13,6 +13,7 @@ from events import delivery
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
+from replication import links
 from storage_nodes.cluster import survey
 from storage_nodes.models import Drive, Node
 
@@ -63,6 +64,7 @@ def measure() -> None:
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
     delivery.measure()
+    links.measure()
     usage = statements.rows(USAGE, most=MOST_BUCKETS)
     metrics.objects_stored.values = {(name,): objects for name, objects, _ in usage}
     metrics.bytes_stored.values = {(name,): size for name, _, size in usage}

@@ -42,7 +42,7 @@ class Pace:
     look_every_s: float = 1.0
     # A long job gives others a turn at the next step it can resume from, and goes on later; far
     # below the broker's visibility time-out.
-    slice_s: float = 300.0
+    slice_s: float = 15.0
 
 
 def run_job(job_id: UUID, pace: Pace | None = None) -> str:

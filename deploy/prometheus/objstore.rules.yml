@@ -85,6 +85,17 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The metadata journal is more than a minute behind the database."}
 
+      - alert: ObjstoreReplicationLag
+        expr: max by (bucket, destination) (objstore_replication_lag_seconds) > 900
+        labels: {severity: warning}
+        annotations: {summary: "Replication of {{ $labels.bucket }} is over 15 minutes behind."}
+
+      - alert: ObjstoreReplicationFailures
+        expr: max by (bucket, destination) (objstore_replication_failed_objects) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Objects of {{ $labels.bucket }} keep failing to replicate."}
+
       - alert: ObjstoreEventsDelayed
         expr: max by (target) (objstore_events_lag_seconds) > 900
         labels: {severity: warning}

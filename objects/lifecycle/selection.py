@@ -38,7 +38,7 @@ _IS_DUE = f"""(
     AND tags @> %(tags)s::jsonb AND size > %(above)s AND size < %(below)s
     AND CASE WHEN %(moves)s THEN
         NOT is_marker AND storage_class = ANY (%(sources)s::text[]) AND tiering -> 'target' IS NULL
-    ELSE replication IS DISTINCT FROM 'PENDING'
+    ELSE coalesce(replication, '') NOT IN ('PENDING', 'FAILED')
         AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
     END
     AND (%(state)s <> 'm' OR NOT EXISTS (SELECT {_SAME_KEY} AND o.rank > v.rank OFFSET 0))

@@ -22,6 +22,7 @@ from uuid import UUID
 import orjson
 import psycopg
 
+from buckets.configuration.replication import PENDING, ReplicationConfiguration
 from core import failpoints, request_context
 from core.db.coalesce import Coalescer
 from core.db.pools import COMMIT, MISC, WAITING, Lanes
@@ -43,6 +44,7 @@ log = logging.getLogger("objects.commits")
 MAX_BATCH = 64
 # A Complete of more takes so long that others do not wait behind it.
 _MANY_PARTS = 500
+_NEW_VERSIONS = frozenset({"put", "complete", "delete", "replica"})
 
 IN_TRANSACTION = failpoints.declare(
     "commit.in_transaction", point="C5", doc="A batch has run, its COMMIT has not been sent."
@@ -86,13 +88,27 @@ class Row:
         shared: dict[UUID, int] | None = None,
     ) -> None:
         self.kind = kind
-        self.decision = found.decision
         self.key = key
         self.body = body
         self.conditions = conditions
         self.fresh = fresh
         self.shared = shared
         self.context = request_context.current_fields()
+        self.decide(found)
+
+    def decide(self, found: Found) -> None:
+        """Tie the row to the configuration that was found; the commit checks that it still
+        holds."""
+        self.decision = found.decision
+        body = self.body
+        if body.get("replication") == PENDING:
+            del body["replication"]
+        rules = found.bucket.configuration.get(ReplicationConfiguration) if found.bucket else None
+        if rules is not None and self.kind in _NEW_VERSIONS and not body.get("replication"):
+            is_marker = self.kind == "delete" or body.get("is_marker")
+            matching = rules.matching(self.key, body.get("tags", {})).values()
+            if any(rule.delete_markers or not is_marker for rule in matching):
+                body["replication"] = PENDING
 
 
 class Outcome:

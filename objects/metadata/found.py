@@ -138,6 +138,11 @@ class VersionView:
         return self.extra.get("acl") if self._extra else None
 
     @property
+    def replication(self) -> str | None:
+        """PENDING, COMPLETED, FAILED or REPLICA."""
+        return self.extra.get("replication") if self._extra else None
+
+    @property
     def tiering(self) -> Tiering:
         state = self.extra.get("tiering") if self._extra else None
         return Tiering(**state) if state else UNTIERED

@@ -30,12 +30,13 @@ Texts = tuple[str | None, str | None]
 class Lists:
     """All parts and extents of one version."""
 
-    __slots__ = ("durability", "locations", "parts")
+    __slots__ = ("durability", "locations", "owner", "parts")
 
     def __init__(self, parts: str | None, locations: str | None) -> None:
         self.parts: list[Part] | None = orjson.loads(parts) if parts else None
         self.locations = locations_of(locations)
         self.durability: str | None = None  # known once somebody wanted to know it
+        self.owner: object = None
 
     def __len__(self) -> int:
         return len(self.parts or ()) + len(self.locations)
@@ -51,13 +52,23 @@ class LongLists:
         self._asked: dict[UUID, asyncio.Task[Lists | None]] = {}
         self._kept: dict[UUID, Lists] = {}
 
-    async def of(self, version_id: UUID) -> Lists | None:
-        """What a version has; None when it was deleted."""
+    async def of(self, version_id: UUID, owner: object) -> Lists | None:
+        """What a version has; None when it was deleted.
+
+        `owner` is its bucket and key: a replica may reuse the id of a deleted version.
+        """
+        lists = await self._shared(version_id, owner)
+        if lists is not None and lists.owner != owner:
+            self.forget(version_id)
+            return None
+        return lists
+
+    async def _shared(self, version_id: UUID, owner: object) -> Lists | None:
         if version_id in self._kept:
             return self._kept[version_id]
         task = self._asked.get(version_id)
         if task is None:
-            task = self._asked[version_id] = asyncio.create_task(self._load(version_id))
+            task = self._asked[version_id] = asyncio.create_task(self._load(version_id, owner))
         return await asyncio.shield(task)
 
     def forget(self, version_id: UUID) -> None:
@@ -65,7 +76,7 @@ class LongLists:
         self._kept.pop(version_id, None)
         self._asked.pop(version_id, None)
 
-    async def _load(self, version_id: UUID) -> Lists | None:
+    async def _load(self, version_id: UUID, owner: object) -> Lists | None:
         this = asyncio.current_task()
         try:
             texts = await self._ask(version_id)
@@ -73,6 +84,7 @@ class LongLists:
                 return None
             # In a thread, which lets the loop have its turns meanwhile.
             lists = await asyncio.to_thread(Lists, *texts)
+            lists.owner = owner
             if self._asked.get(version_id) is this:
                 self._keep(version_id, lists)
             return lists

@@ -88,7 +88,8 @@ class Lookups:
         is_there = len(row) > _ID and row[_ID] is not None and standing.bucket is not None
         long = None
         if is_there and _is_cut_short(row):
-            long = await self._long.of(row[_ID])
+            assert standing.bucket is not None
+            long = await self._long.of(row[_ID], (standing.bucket.id, question.key))
             if long is None:  # deleted since
                 return await self.look(question)
         version = VersionView(row[_ID:], long) if is_there else None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from buckets.configuration.replication import REPLICA
 from core.errors import InvalidObjectState, NotEnoughShards
 from core.io.streams import SMALL
 from core.ranges import ByteRange
@@ -84,7 +85,9 @@ async def open_version(
 ) -> Reading:
     """Read any version from wherever it is, even if it is archived or moves meanwhile."""
     start, stop = (0, version.size) if part is None else (part.start, part.stop)
-    recent = store.recent.body(version.id) if 0 < version.size <= SMALL else None
+    # A replica's sender chose its id, which may be that of another tenant's deleted version.
+    is_cached = 0 < version.size <= SMALL and version.replication != REPLICA
+    recent = store.recent.body(version.id) if is_cached else None
     if recent is not None:
         return Reading(version, start, stop, recent if part is None else recent[start:stop])
     if stop - start > WHOLE:
@@ -95,7 +98,7 @@ async def open_version(
             await stream.close()
             raise
     whole = await read_whole(store, version, start, stop)
-    if part is None:
+    if part is None and is_cached:
         store.recent.keep(version.id, whole)
     return Reading(version, start, stop, whole)
 

@@ -399,6 +399,8 @@ BEGIN
                     result := commit_amend(body);
                 WHEN 'move' THEN
                     result := commit_move(body);
+                WHEN 'replica' THEN
+                    result := commit_replica(body, versionings[d], moment);
             END CASE;
             IF result.outcome = 'done' THEN
                 IF item ? 'stored' THEN

@@ -33,11 +33,12 @@ LANGUAGE sql STABLE AS $$
     WHERE p.marker = position_marker(the_bucket, the_key, the_id) ORDER BY p.position LIMIT 1
 $$;
 
--- Called after `removed` was deleted. A key without versions has nothing left to page through.
+-- Called after `removed` was deleted. A key without versions has nothing left to page through,
+-- but replication uses the position as a tombstone.
 CREATE OR REPLACE FUNCTION record_version_position(removed version) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM FROM version WHERE bucket_id = removed.bucket_id AND key = removed.key ORDER BY rank LIMIT 1;
-    IF NOT FOUND THEN
+    IF NOT FOUND AND removed.replication IS NULL THEN
         RETURN;
     END IF;
     PERFORM record_position(removed.bucket_id, removed.key, removed.id, removed.rank);

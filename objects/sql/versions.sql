@@ -157,10 +157,11 @@ BEGIN
     END IF;
     INSERT INTO version (
         id, bucket_id, key, rank, is_latest, is_marker, is_null, size, etag, headers, metadata, tags,
-        storage_class, storage_policy, owner_id, lock_hold, last_modified
+        storage_class, storage_policy, owner_id, lock_hold, last_modified, replication
     ) VALUES (
         result.version_id, the_bucket, the_key, -result.seq, true, true, result.is_null, 0, '', '{}',
-        '{}', '{}', 'STANDARD', '', (body ->> 'owner_id')::uuid, false, result.last_modified
+        '{}', '{}', 'STANDARD', '', (body ->> 'owner_id')::uuid, false, result.last_modified,
+        body ->> 'replication'
     );
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'marker', the_bucket, the_key, result.seq,
@@ -231,7 +232,8 @@ BEGIN
     END IF;
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'delete', old.bucket_id, old.key, result.seq,
-        jsonb_build_object('id', old.id, 'size', old.size, 'is_null', old.is_null)
+        jsonb_strip_nulls(jsonb_build_object(
+            'id', old.id, 'size', old.size, 'is_null', old.is_null, 'source_id', old.source_id))
     );
     RETURN result;
 END
@@ -267,7 +269,13 @@ BEGIN
     END IF;
     result := ROW('done', old.id, nextval('version_seq'), old.last_modified, old.is_null, false, 0, 0, 0
                  )::commit_outcome;
+    -- Between regions, the later change of tags or ACL wins.
+    IF wanted ?| ARRAY['tags', 'acl'] THEN
+        wanted := wanted || jsonb_build_object(
+            'amended_at', greatest(clock_timestamp(), old.amended_at + interval '1 microsecond'));
+    END IF;
     UPDATE version SET
+        amended_at = coalesce((wanted ->> 'amended_at')::timestamptz, amended_at),
         tags = coalesce(wanted -> 'tags', tags),
         acl = CASE WHEN wanted ? 'acl' THEN wanted ->> 'acl' ELSE acl END,
         lock_mode = CASE WHEN wanted ? 'lock_mode' THEN wanted ->> 'lock_mode' ELSE lock_mode END,

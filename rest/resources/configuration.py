@@ -23,6 +23,8 @@ from buckets.configuration.tags import BucketTags
 from buckets.grantees import describe_acl
 from buckets.models import ENABLED, FAST, STRICT, SUSPENDED
 from buckets.values import BucketView
+from objects.access.request import Client
+from objects.authorization import require
 from objects.metadata.found import Found
 from objects.services import buckets
 from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
@@ -101,10 +103,10 @@ def _write_versioning(found: Found, bucket: BucketView, given: Json) -> None:
         buckets.unconfigure(found, VersionRetention)
 
 
-def _actions_for_limits(given: Json, bucket: BucketView) -> list[str]:
+def _authorize_limits(found: Found, client: Client, bucket: BucketView, given: Json) -> None:
     """Limits on versions delete data, as lifecycle rules do."""
-    is_same = parse_retention(given) == bucket.configuration.get(VersionRetention)
-    return [] if is_same else ["s3:PutLifecycleConfiguration"]
+    if parse_retention(given) != bucket.configuration.get(VersionRetention):
+        require(found, client, "s3:PutLifecycleConfiguration")
 
 
 def _parse_policy(given: Json, bucket: BucketView) -> BucketPolicy:
@@ -130,7 +132,7 @@ part(
     Storage(_read_versioning, _write_versioning),
     "s3:GetBucketVersioning",
     "s3:PutBucketVersioning",
-    further_actions=_actions_for_limits,
+    check=_authorize_limits,
 )
 part(
     "acl",

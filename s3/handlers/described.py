@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from core.ranges import ByteRange
 from objects.conditions import told_date
+from objects.validation import STORED_HEADERS
 from s3.wire import Header, header
 
 if TYPE_CHECKING:
@@ -18,18 +19,7 @@ if TYPE_CHECKING:
 _RANGES: Header = (b"accept-ranges", b"bytes")
 _DEFAULT_TYPE: Header = (b"content-type", b"binary/octet-stream")
 # Stored header name -> the bytes it goes out under.
-SYSTEM_HEADERS = {
-    name: name.encode()
-    for name in (
-        "content-type",
-        "content-encoding",
-        "content-disposition",
-        "content-language",
-        "cache-control",
-        "expires",
-        "x-amz-website-redirect-location",
-    )
-}
+SYSTEM_HEADERS = {name: name.encode() for name in STORED_HEADERS}
 _REPEATED_BY_304 = ("cache-control", "expires")
 
 
@@ -65,6 +55,8 @@ def described(version: VersionView, bucket: BucketView) -> list[Header]:
         headers.append((b"x-amz-version-id", version.wire_id.encode()))
     if version.tags:
         headers.append((b"x-amz-tagging-count", str(len(version.tags)).encode()))
+    if status := version.replication:
+        headers.append((b"x-amz-replication-status", status.encode()))
     if version.storage_class != "STANDARD":
         headers.append((b"x-amz-storage-class", version.storage_class.encode()))
         if restore := version.tiering.restore_header:

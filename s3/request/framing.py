@@ -72,7 +72,7 @@ class Framing:
         One that nobody reads must still be the one that was signed: see `unwanted`. As in S3,
         that does not apply to GET and HEAD.
         """
-        if call.method in ("GET", "HEAD") or kind == "form":
+        if call.method in ("GET", "HEAD") or kind in ("form", "replica"):
             return incoming or EMPTY
         mode = call.headers.get("x-amz-content-sha256", "")
         if mode in _STREAMING:

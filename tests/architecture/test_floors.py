@@ -19,6 +19,7 @@ FLOORS = [
     ["buckets"],
     ["objects"],
     ["journal"],
+    ["replication"],
     ["events"],
     ["s3", "rest", "dashboard", "workers"],
     ["objstore_site"],

@@ -40,6 +40,8 @@ def main(program, *options):
         command += ["--header", f"Authorization: {session.headers['Authorization']}"]
         command += ["--checks", "not_a_server_error,response_schema_conformance"]
         command += ["--phases", "coverage,fuzzing", "--max-examples", "20", "--seed", "1"]
+        # These would connect to generated addresses.
+        command += ["--exclude-path-regex", "/(remotes|event-targets|storage-classes|tiers)"]
         command += ["--suppress-health-check", "all", "--request-timeout", "60", *options]
         status = subprocess.run(command, cwd=store.home, check=False).returncode
         for line in (store.home / "logs" / "console.log").read_text().splitlines():

@@ -151,7 +151,7 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         if response.status_code != 200 and "NoSuchConfiguration" not in response.text
     }
 
-    assert missing == {"node", "drive", "job", "event_target", "dead_letter_list"}
+    assert missing == {"node", "drive", "job", "event_target", "dead_letter_list", "remote"}
 
 
 @pytest.mark.parametrize("odd", ["\0", "é\n", "9" * 3000], ids=["nul", "newline", "long"])

@@ -24,10 +24,17 @@ from tests.support.house import House, Target
 from tests.support.raw_asgi import Request
 
 # What the owner is told when the right alone does not suffice.
-_UNSET = ("BucketPolicy", "BucketCors", "PublicAccessBlock", "BucketLifecycleConfiguration")
+_UNSET = (
+    "BucketReplication",
+    "BucketPolicy",
+    "BucketCors",
+    "PublicAccessBlock",
+    "BucketLifecycleConfiguration",
+)
 OWNER_IS_TOLD = {
     **{f"Get{name}": {404} for name in _UNSET},
     **{f"Put{name}": {400} for name in _UNSET},  # sent without a body
+    "ReplicateObject": {400},
     "DeleteBucket": {409},
     "GetBucketTagging": {200, 404},
     "GetBucketOwnershipControls": {200, 404},

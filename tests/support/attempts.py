@@ -65,6 +65,8 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "PutPublicAccessBlock": ("s3:PutBucketPublicAccessBlock",),
     "DeletePublicAccessBlock": ("s3:PutBucketPublicAccessBlock",),
     "GetBucketOwnershipControls": ("s3:GetBucketOwnershipControls",),
+    "ListReplicas": ("s3:ListBucketVersions",),
+    "ReplicateObject": ("s3:ReplicateObject",),
     "PutBucketOwnershipControls": ("s3:PutBucketOwnershipControls",),
     "DeleteBucketOwnershipControls": ("s3:PutBucketOwnershipControls",),
     "GetBucketReplication": ("s3:GetReplicationConfiguration",),
@@ -146,7 +148,7 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "PutObjectAnnotation": ("s3:PutObjectAnnotation", "s3:PutObjectAnnotation"),
     "DeleteObjectAnnotation": ("s3:DeleteObjectAnnotation", "s3:DeleteObjectAnnotation"),
 }
-PUBLIC = {"Preflight", "PostObject"}
+PUBLIC = {"Preflight", "PostObject", "GetReplicationProtocol"}
 
 BODIES = {
     "PutBucketNotificationConfiguration": "<NotificationConfiguration/>",

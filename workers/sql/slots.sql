@@ -16,9 +16,10 @@ BEGIN
     CASE the_family
         WHEN 'seal' THEN
             RETURN EXISTS (SELECT FROM segment WHERE state = 'open' AND lease_until < clock_timestamp());
-        WHEN 'events' THEN
-            RETURN EXISTS (SELECT FROM event_delivery WHERE NOT dead) OR EXISTS (
-                SELECT FROM feed_cursor f WHERE f.name = 'events' AND (
+        WHEN 'events', 'replication' THEN
+            RETURN the_family = 'events' AND EXISTS (SELECT FROM event_delivery WHERE NOT dead)
+                OR the_family = 'replication' AND EXISTS (SELECT FROM replication_transfer) OR EXISTS (
+                SELECT FROM feed_cursor f WHERE f.name = the_family AND (
                     SELECT true FROM change c WHERE (c.xid, c.id) > (f.xid::text::xid8, f.change_id)
                     ORDER BY c.xid, c.id LIMIT 1));
         WHEN 'usage' THEN

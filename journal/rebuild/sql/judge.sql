@@ -3,6 +3,18 @@
 
 ANALYZE event;
 
+-- A replica may bring back the id of a deleted version. What came before it gets another id.
+CREATE TEMP TABLE reused ON COMMIT DROP AS
+SELECT payload #>> '{body,id}' AS id, max(seq) AS seq, to_jsonb(gen_random_uuid()) AS former
+FROM event WHERE kind IN ('put', 'marker') AND payload -> 'body' ? 'ordinal' GROUP BY 1;
+ANALYZE reused;
+UPDATE event e SET payload = jsonb_set(payload, '{body,id}', r.former)
+FROM reused r WHERE e.payload #>> '{body,id}' = r.id AND e.seq < r.seq
+    AND e.kind IN ('put', 'marker', 'complete', 'amend', 'move', 'delete');
+UPDATE snap_version SET payload = jsonb_set(payload, '{body,id}', r.former)
+FROM reused r WHERE payload #>> '{body,id}' = r.id;
+DELETE FROM snap_extent USING reused r WHERE payload #>> '{body,version_id}' = r.id;
+
 -- Versions ever made, as far back as the snapshot; a marker's row is mostly what a marker is.
 CREATE TEMP TABLE made (LIKE version) ON COMMIT DROP;
 ALTER TABLE made ADD known boolean NOT NULL DEFAULT false;
@@ -37,6 +49,12 @@ CREATE INDEX ON went (id);
 CREATE TEMP TABLE storied ON COMMIT DROP AS
 SELECT m.bucket_id, m.key FROM made m LEFT JOIN (SELECT DISTINCT id FROM went) w USING (id)
 GROUP BY m.bucket_id, m.key HAVING count(w.id) > 0 AND count(*) - count(w.id) > 1;
+-- Where a replica was inserted below newer versions, the order of events tells nothing. There each version
+-- counts as superseded by the next one that is left, which is never too early.
+CREATE TEMP TABLE reordered ON COMMIT DROP AS
+SELECT DISTINCT (payload ->> 'bucket')::uuid AS bucket_id, payload ->> 'key' AS key
+FROM event WHERE kind = 'amend' AND payload #> '{body,set}' ? 'rank';
+DELETE FROM storied s USING reordered r WHERE (s.bucket_id, s.key) = (r.bucket_id, r.key);
 CREATE TEMP TABLE story ON COMMIT DROP AS
 SELECT m.bucket_id, m.key, -m.rank AS seq, m.id, m.is_null, m.last_modified, m.superseded_at, m.known,
        false AS went
@@ -58,6 +76,7 @@ WITH amended AS (
     DELETE FROM made m USING amended a WHERE m.id = a.id RETURNING m AS previous, a.wanted
 )
 INSERT INTO made SELECT r.* FROM replaced, jsonb_populate_record(replaced.previous, replaced.wanted) r;
+UPDATE made m SET superseded_at = NULL FROM reordered r WHERE (m.bucket_id, m.key) = (r.bucket_id, r.key);
 
 -- Uploads: begun, perhaps completed, not aborted.
 CREATE TEMP TABLE begun (LIKE upload) ON COMMIT DROP;

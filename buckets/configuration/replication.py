@@ -1,0 +1,110 @@
+"""Which versions of a bucket are replicated to which destinations."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from typing import Self
+from uuid import uuid4
+
+from buckets.configuration.document import Document, is_xml_text
+from buckets.configuration.tags import tag_dict
+from core.errors import InvalidArgument, InvalidRequest
+from core.names import is_bucket_name
+
+PENDING, COMPLETED, FAILED, REPLICA = "PENDING", "COMPLETED", "FAILED", "REPLICA"
+MAX_RULES = 1000
+MAX_DESTINATIONS = 20
+REMOTE_NAME = r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
+
+_ARN = re.compile(rf"arn:(?:aws:s3:|objstore:s3:({REMOTE_NAME}))::(.+)")
+
+
+def parse_destination(arn: str) -> tuple[str | None, str]:
+    """The remote's name, or None for this deployment, and the bucket's name."""
+    match = _ARN.fullmatch(arn)
+    if match is None or not is_bucket_name(match[2]):
+        raise InvalidArgument(
+            "A destination is arn:objstore:s3:REMOTE::BUCKET or arn:aws:s3:::BUCKET."
+        )
+    return match[1], match[2]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReplicationRule:
+    destination: str
+    id: str = ""
+    enabled: bool = True
+    priority: int | None = None
+    prefix: str | None = None
+    tags: dict[str, str] = field(default_factory=dict)
+    storage_class: str | None = None
+    delete_markers: bool = False
+    version_deletes: bool = False
+    existing_objects: bool = False
+    # S3 returns a rule in the form it was given: with <Filter>, or with the older bare <Prefix>.
+    has_filter_element: bool = True
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "id", self.id or uuid4().hex)
+        parse_destination(self.destination)
+        _check_text("A rule's id", self.id, 255)
+        _check_text("A prefix", self.prefix or "", 1024)
+        if len(tag_dict(self.tags.items())) > 10:
+            raise InvalidArgument("A rule has at most 10 tags.")
+        if not 0 <= (self.priority or 0) < 2**31:
+            raise InvalidArgument("A priority is between 0 and 2147483647.")
+        if self.tags and (self.delete_markers or self.version_deletes):
+            raise InvalidRequest("A rule that filters by tags cannot replicate deletes.")
+
+
+@dataclass(frozen=True)
+class ReplicationConfiguration(Document):
+    """Save it with `replication.links.configure`, which checks the destinations."""
+
+    KIND = "replication"
+
+    rules: Sequence[ReplicationRule]
+    role: str = ""
+
+    def __post_init__(self) -> None:
+        _check_text("The role", self.role, 2048)
+        if not 1 <= len(self.rules) <= MAX_RULES or len(self.destinations) > MAX_DESTINATIONS:
+            raise InvalidArgument(
+                f"Give 1 to {MAX_RULES} rules, with at most {MAX_DESTINATIONS} destinations."
+            )
+        if len({rule.id for rule in self.rules}) < len(self.rules):
+            raise InvalidArgument("Rule ids must be unique.")
+
+    @property
+    def destinations(self) -> set[str]:
+        return {rule.destination for rule in self.rules}
+
+    def matching(self, key: str, tags: Mapping[str, str]) -> dict[str, ReplicationRule]:
+        """For each destination, the matching rule of the highest priority; the first of equals."""
+        found: dict[str, ReplicationRule] = {}
+        for rule in self.rules:
+            if (
+                rule.enabled
+                and key.startswith(rule.prefix or "")
+                and rule.tags.items() <= tags.items()
+            ):
+                best = found.setdefault(rule.destination, rule)
+                if (rule.priority or 0) > (best.priority or 0):
+                    found[rule.destination] = rule
+        return found
+
+    def dumps(self) -> str:
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def loads(cls, text: str, bucket: str = "") -> Self:
+        stored = json.loads(text)
+        return cls([ReplicationRule(**rule) for rule in stored["rules"]], stored["role"])
+
+
+def _check_text(what: str, text: str, length: int) -> None:
+    if len(text) > length or not is_xml_text(text):
+        raise InvalidArgument(f"{what} has at most {length} characters, and no control codes.")

@@ -1,0 +1,130 @@
+"""`make run-regions`: two stores on this machine that replicate one bucket to each other."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import subprocess
+import sys
+import threading
+from contextlib import ExitStack
+from pathlib import Path
+
+import urllib3
+
+from objstore_site.local import credentials
+from objstore_site.local.complaint import Complaint
+from objstore_site.local.terminal import Terminal
+
+BUCKET = "shared"
+_PORT_OFFSETS = {"S3": 0, "CONSOLE": 1, "METRICS": 2, "NODE": 3}
+_PORTS_PER_REGION = 10
+
+
+class Region:
+    """One store with its own home, database and broker."""
+
+    def __init__(self, name: str, home: Path, port: int) -> None:
+        self.name, self.home = name, home.resolve()
+        self.endpoint, self.console = (f"http://127.0.0.1:{port + n}" for n in (0, 1))
+        # An inherited setting could give both regions the same database or drives.
+        inherited = {
+            variable: value
+            for variable, value in os.environ.items()  # noqa: TID251
+            if not variable.startswith(("OBJSTORE_", "DATABASE_URL", "REDIS_URL"))
+        }
+        ports = {f"OBJSTORE_{role}_PORT": str(port + n) for role, n in _PORT_OFFSETS.items()}
+        self._process = subprocess.Popen(
+            [sys.executable, "-m", "objstore_site.local"],
+            env=inherited | ports | {"OBJSTORE_HOME": str(self.home)},
+            start_new_session=True,
+        )
+
+    @property
+    def keys(self) -> dict[str, str]:
+        return credentials.read(self.home / "credentials.json")
+
+    def stop(self) -> None:
+        self._process.terminate()
+        self._process.wait()
+
+    def is_running(self) -> bool:
+        return self._process.poll() is None
+
+    def is_ready(self) -> bool:
+        if not self.is_running():
+            raise Complaint(f"The region {self.name} did not start.")
+        try:
+            return (
+                "api_token" in self.keys
+                and self._request("GET", "me").status == 200
+                and urllib3.request("GET", f"{self.endpoint}/ready", timeout=5).status == 200
+            )
+        except urllib3.exceptions.HTTPError:
+            return False
+
+    def replicate_to(self, other: Region) -> None:
+        """Create what is missing; what an earlier run or the user has set up stays."""
+        keys = {name: other.keys[name] for name in ("access_key", "secret_key")}
+        if self._request("GET", f"remotes/{other.name}").status == 404:
+            self._change("POST", "remotes", name=other.name, endpoint=other.endpoint, **keys)
+        if self._request("GET", f"buckets/{BUCKET}/replication").status == 404:
+            destination = f"arn:objstore:s3:{other.name}::{BUCKET}"
+            rule = {"destination": destination, "delete_markers": True, "version_deletes": True}
+            self._change("PUT", f"buckets/{BUCKET}")
+            self._change("PUT", f"buckets/{BUCKET}/versioning", enabled=True)
+            self._change("PUT", f"buckets/{BUCKET}/replication", rules=[rule])
+
+    def _change(self, method: str, path: str, **body: object) -> None:
+        response = self._request(method, path, **body)
+        if response.status >= 300:
+            raise Complaint(f"Cannot set up {path} in {self.name}: {response.data.decode()}")
+
+    def _request(self, method: str, path: str, **body: object) -> urllib3.BaseHTTPResponse:
+        headers = {"Authorization": f"Bearer {self.keys['api_token']}"}
+        url = f"{self.console}/api/v1/{path}"
+        return urllib3.request(method, url, json=body or None, headers=headers, timeout=60)
+
+
+def run(home: Path, port: int, stopping: threading.Event) -> None:
+    regions = []
+    with ExitStack() as stack:
+        for number, name in enumerate(("east", "west")):
+            region = Region(name, home / name, port + number * _PORTS_PER_REGION)
+            stack.callback(region.stop)
+            regions.append(region)
+            while not region.is_ready():
+                if stopping.wait(0.5):
+                    return
+        east, west = regions
+        east.replicate_to(west)
+        west.replicate_to(east)
+        sys.stdout.write(
+            f"\nThe bucket {BUCKET} is replicated both ways. Ctrl-C stops both regions.\n"
+        )
+        for region in regions:
+            sys.stdout.write(f"  {region.name}: {region.endpoint}, OBJSTORE_HOME={region.home}\n")
+        sys.stdout.flush()
+        while any(region.is_running() for region in regions) and not stopping.wait(1):
+            pass
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="make run-regions", description=__doc__)
+    parser.add_argument("--home", type=Path, default=Path("var-regions"), help="Holds both homes.")
+    parser.add_argument("--port", type=int, default=9200, help="The first of 20 ports.")
+    arguments = parser.parse_args()
+    stopping = threading.Event()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: stopping.set())
+    try:
+        run(arguments.home, arguments.port, stopping)
+    except Complaint as error:
+        Terminal().complain(str(error))
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

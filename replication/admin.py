@@ -1,0 +1,64 @@
+"""Remotes, links, their backlog and imports in the admin."""
+
+from __future__ import annotations
+
+from django.contrib import admin
+from django.db.models import QuerySet
+from django.http import HttpRequest
+
+from django_common.admin_base import ReadOnlyAdmin, actor
+from replication import links
+from replication.models import Import, Link, PlainReplica, Remote, Transfer
+
+
+@admin.register(Remote)
+class RemoteAdmin(ReadOnlyAdmin):
+    """Remotes are registered with `objstore remote add` or through the REST API."""
+
+    list_display = fields = ("name", "endpoint", "region", "is_objstore", "tenant", "bandwidth")
+    search_fields = ("name", "endpoint")
+
+
+@admin.register(Link)
+class LinkAdmin(ReadOnlyAdmin):
+    list_display = ("bucket", "destination", "lag", "last_error")
+    search_fields = ("bucket__name", "destination")
+    actions = ("verify", "repair")
+
+    def has_operate_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("replication.change_link")
+
+    def lag(self, link: Link) -> str:
+        return "{lag_s} s, {pending_objects} objects, {pending_bytes} bytes".format(
+            **links.status(link)
+        )
+
+    @admin.action(description="Compare both sides", permissions=["operate"])
+    def verify(self, request: HttpRequest, chosen: QuerySet[Link], repair: bool = False) -> None:
+        for link in chosen:
+            links.verify(link, repair=repair, actor=actor(request))
+        self.message_user(request, "Queued. Each link shows its report when the job is done.")
+
+    @admin.action(description="Compare and repair", permissions=["operate"])
+    def repair(self, request: HttpRequest, chosen: QuerySet[Link]) -> None:
+        self.verify(request, chosen, repair=True)
+
+
+@admin.register(Transfer)
+class TransferAdmin(ReadOnlyAdmin):
+    list_display = ("id", "link", "action", "key", "size", "since", "attempts", "last_error")
+    list_select_related = ("link__bucket",)
+    search_fields = ("=key",)
+
+
+@admin.register(PlainReplica)
+class PlainReplicaAdmin(ReadOnlyAdmin):
+    list_display = ("identity", "link", "remote_id")
+    list_select_related = ("link__bucket",)
+    search_fields = ("=remote_id",)
+
+
+@admin.register(Import)
+class ImportAdmin(ReadOnlyAdmin):
+    list_display = ("remote", "tenant", "copied_versions", "copied_bytes", "created", "finished")
+    search_fields = ("remote__name",)

@@ -1,0 +1,1 @@
+"""Moving in from another store: objects, bucket settings, and the final comparison."""

@@ -1,0 +1,131 @@
+"""Carrying over a bucket's policy, lifecycle rules, CORS rules, tags and public access block."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from botocore import xform_name
+from botocore.exceptions import ClientError
+
+from buckets import control
+from buckets.configuration.access import BucketPolicy, PublicAccessBlock
+from buckets.configuration.cors import CorsConfiguration, CorsRule
+from buckets.configuration.document import Document
+from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
+from buckets.configuration.tags import BucketTags
+from buckets.values import BucketView
+from core.errors import StoreError
+
+Json = dict[str, Any]
+
+# Settings that are reported if the source has them.
+_LEFT_BEHIND = {
+    "object lock": "get_object_lock_configuration",
+    "encryption": "get_bucket_encryption",
+    "replication": "get_bucket_replication",
+    "notifications": "get_bucket_notification_configuration",
+    "website": "get_bucket_website",
+}
+
+
+def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, str]]:
+    """Set what the bucket lacks. Yields each setting that was not carried, and why."""
+    for name, (operation, convert) in _CARRIED.items():
+        try:
+            if answer := read(client, operation, bucket.name):
+                document = convert(answer, bucket.name)
+                if document.KIND not in bucket.documents:
+                    control.configure(bucket.id, document, actor=actor)
+                elif bucket.documents[document.KIND] != document.dumps():
+                    yield name, "The bucket here has a different one, which was kept."
+        except (StoreError, ClientError) as error:
+            yield name, str(error)
+    for name, operation in (*_LEFT_BEHIND.items(), ("ACL", "get_bucket_acl")):
+        try:
+            answer = read(client, operation, bucket.name)
+            if len(answer.get("Grants", ())) > 1 if name == "ACL" else answer:
+                yield name, "This setting is not imported."
+        except ClientError as error:
+            yield name, str(error)
+
+
+def read(client: Any, operation: str, bucket: str) -> Json:
+    """Empty if the setting is absent, or the server has no such feature."""
+    try:
+        answer: Json = getattr(client, operation)(Bucket=bucket)
+    except ClientError as error:
+        if error.response["ResponseMetadata"]["HTTPStatusCode"] in (404, 405, 501):
+            return {}
+        raise
+    del answer["ResponseMetadata"]
+    return answer
+
+
+def _snake_case(values: Json) -> Json:
+    return {xform_name(name): value for name, value in values.items()}
+
+
+def _tags(listed: list[Json]) -> dict[str, str]:
+    return {tag["Key"]: tag["Value"] for tag in listed}
+
+
+def _transition(given: Json) -> Transition:
+    return Transition(
+        storage_class=given["StorageClass"],
+        days=given.get("Days", given.get("NoncurrentDays")),
+        on_date=given["Date"].date() if "Date" in given else None,
+        keep_newer=given.get("NewerNoncurrentVersions"),
+    )
+
+
+def _lifecycle_rule(number: int, rule: Json) -> LifecycleRule:
+    filters = rule.get("Filter", {})
+    filters |= filters.get("And", {})
+    current, noncurrent = rule.get("Expiration", {}), rule.get("NoncurrentVersionExpiration", {})
+    return LifecycleRule(
+        id=rule.get("ID") or f"rule-{number + 1}",
+        enabled=rule["Status"] == "Enabled",
+        prefix=filters.get("Prefix") or rule.get("Prefix"),
+        tags=_tags([filters["Tag"]] if "Tag" in filters else filters.get("Tags", [])),
+        size_greater_than=filters.get("ObjectSizeGreaterThan"),
+        size_less_than=filters.get("ObjectSizeLessThan"),
+        expiration_days=current.get("Days"),
+        expiration_date=current["Date"].date() if "Date" in current else None,
+        expire_delete_markers=current.get("ExpiredObjectDeleteMarker"),
+        noncurrent_days=noncurrent.get("NoncurrentDays"),
+        noncurrent_keep_newer=noncurrent.get("NewerNoncurrentVersions"),
+        abort_uploads_days=rule.get("AbortIncompleteMultipartUpload", {}).get(
+            "DaysAfterInitiation"
+        ),
+        transitions=[_transition(one) for one in rule.get("Transitions", ())],
+        noncurrent_transitions=[
+            _transition(one) for one in rule.get("NoncurrentVersionTransitions", ())
+        ],
+    )
+
+
+# The public access block comes first, so that the policy is never more public than it was.
+_CARRIED: dict[str, tuple[str, Callable[[Json, str], Document]]] = {
+    "public access block": (
+        "get_public_access_block",
+        lambda given, _: PublicAccessBlock(**_snake_case(given["PublicAccessBlockConfiguration"])),
+    ),
+    "policy": (
+        "get_bucket_policy",
+        lambda given, bucket: BucketPolicy.loads(given["Policy"], bucket),
+    ),
+    "tags": ("get_bucket_tagging", lambda given, _: BucketTags(_tags(given["TagSet"]))),
+    "CORS": (
+        "get_bucket_cors",
+        lambda given, _: CorsConfiguration(
+            [CorsRule(**_snake_case(rule)) for rule in given["CORSRules"]]
+        ),
+    ),
+    "lifecycle": (
+        "get_bucket_lifecycle_configuration",
+        lambda given, _: LifecycleConfiguration(
+            [_lifecycle_rule(*pair) for pair in enumerate(given["Rules"])]
+        ),
+    ),
+}

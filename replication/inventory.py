@@ -1,0 +1,81 @@
+"""Listing versions by identity, and comparing two such listings key by key."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django_common import statements
+
+PAGE = 1000
+MAX_FINDINGS = 1000
+# With this rank, a page starts after all versions of its key.
+AFTER_KEY = 0
+
+_PAGE = """
+    SELECT key, coalesce(source_id, id)::text, is_marker, size, etag, tags::text, rank, id::text,
+           replication
+      FROM version WHERE bucket_id = %(bucket)s AND key >= %(key)s
+       AND (key > %(key)s OR rank > %(rank)s)
+     ORDER BY key, rank LIMIT %(limit)s
+"""
+
+
+class Entry(NamedTuple):
+    """One version. `tags` is PostgreSQL's normalized JSON text."""
+
+    key: str
+    identity: str
+    is_marker: bool
+    size: int
+    etag: str
+    tags: str = "{}"
+    rank: int = 0
+    id: str = ""
+    status: str | None = None
+
+
+@dataclass
+class Report:
+    """How many versions were compared, how many have each problem, and the first findings."""
+
+    compared: int = 0
+    problems: dict[str, int] = field(default_factory=dict)
+    findings: list[dict[str, str]] = field(default_factory=list)
+
+    def add(self, problem: str, **details: str) -> None:
+        self.problems[problem] = self.problems.get(problem, 0) + 1
+        if len(self.findings) < MAX_FINDINGS:
+            shown = {name: text.replace("\0", "\\0") for name, text in details.items()}
+            self.findings.append({"problem": problem, **shown})
+
+
+def page(bucket_id: UUID, key: str, rank: int) -> list[Entry]:
+    """The versions after a position, by key and newest first."""
+    return [
+        Entry(*row)
+        for row in statements.rows(_PAGE, bucket=bucket_id, key=key, rank=rank, limit=PAGE)
+    ]
+
+
+def entries(bucket_id: UUID, after: str) -> Iterator[Entry]:
+    rows = page(bucket_id, after, AFTER_KEY)
+    while rows:
+        yield from rows
+        rows = page(bucket_id, rows[-1].key, rows[-1].rank)
+
+
+def by_key(left: Iterable[Any], right: Iterable[Any]) -> Iterator[tuple[str, list[Any], list[Any]]]:
+    """Merge two listings that are sorted by `key`."""
+    merged = heapq.merge(
+        ((0, one) for one in left), ((1, one) for one in right), key=lambda pair: pair[1].key
+    )
+    for key, pairs in groupby(merged, key=lambda pair: pair[1].key):
+        sides: tuple[list[Any], list[Any]] = ([], [])
+        for side, one in pairs:
+            sides[side].append(one)
+        yield key, *sides

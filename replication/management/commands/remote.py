@@ -1,0 +1,69 @@
+"""`manage.py remote add|set|list|test|remove`."""
+
+from argparse import ArgumentTypeError
+from pathlib import Path
+from typing import Any
+
+from core.settings import values
+from django_common.commands import ACTOR, Answer, NounCommand, Options
+from replication import remotes
+from replication.models import Remote
+
+_SETTINGS = ("endpoint", "access_key", "secret_key", "region", "tenant", "bandwidth")
+
+
+class Command(NounCommand):
+    help = "Manage the other deployments and S3 servers that replication and import use."
+
+    def verbs(self) -> None:
+        self.verb("list", self.list_remotes, "List the remotes.")
+        self.verb("test", self.test, "Test the connection and the key.").add_argument("name")
+        self.verb("remove", self.remove, "Remove an unused remote.").add_argument("name")
+        add = self.verb("add", self.add, "Register a remote, after testing the connection.")
+        for verb in (add, self.verb("set", self.change, "Change a remote's settings.")):
+            verb.add_argument("name")
+            verb.add_argument("--endpoint", metavar="URL", required=verb is add)
+            verb.add_argument("--access-key", required=verb is add)
+            secret = verb.add_mutually_exclusive_group(required=verb is add)
+            secret.add_argument("--secret-key")
+            secret.add_argument(
+                "--secret-key-file", metavar="FILE", dest="secret_key", type=_read_secret
+            )
+            verb.add_argument("--region", help="Of a plain S3 server; default us-east-1.")
+            verb.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
+            verb.add_argument(
+                "--bandwidth", type=bandwidth, help="Per second, such as 10MiB; 0: no limit."
+            )
+
+    def list_remotes(self, options: Options) -> Answer:
+        return [remotes.describe(remote) for remote in Remote.objects.order_by("name")]
+
+    def add(self, options: Options) -> Answer:
+        return remotes.describe(remotes.add(options["name"], **_settings(options)))
+
+    def change(self, options: Options) -> Answer:
+        return remotes.describe(remotes.change(remotes.find(options["name"]), **_settings(options)))
+
+    def test(self, options: Options) -> Answer:
+        remotes.probe(remotes.find(options["name"]))
+        return {"name": options["name"], "reachable": True}
+
+    def remove(self, options: Options) -> Answer:
+        remotes.remove(options["name"], actor=ACTOR)
+        return {"removed": options["name"]}
+
+
+def bandwidth(text: str) -> int:
+    return values.size(text.removesuffix("/s"))
+
+
+def _settings(options: Options) -> dict[str, Any]:
+    return {name: options[name] for name in _SETTINGS} | {"actor": ACTOR}
+
+
+def _read_secret(path: str) -> str:
+    try:
+        with Path(path).open(encoding="utf-8-sig") as file:
+            return file.read(4096)
+    except (OSError, UnicodeError) as error:
+        raise ArgumentTypeError(f"cannot read {path}: {error}") from None

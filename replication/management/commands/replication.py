@@ -1,0 +1,79 @@
+"""`manage.py replication status|failures|verify`."""
+
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from django_common.commands import ACTOR, Answer, NounCommand, Options
+from jobs.progress_bar import wait_with_progress
+from replication import links
+from replication.models import Link, Transfer
+from replication.report_text import DIFFERS, differs, report_text
+
+
+class Command(NounCommand):
+    help = "Inspect and verify replication."
+    _differs = False
+
+    def verbs(self) -> None:
+        status = self.verb("status", self.status, "Show the lag of each destination.")
+        failures = self.verb("failures", self.failures, "List the first 1,000 failing changes.")
+        verify = self.verb(
+            "verify", self.verify, "Compare both sides; exit status 3 if they differ."
+        )
+        for verb in (status, failures, verify):
+            verb.add_argument("bucket", nargs="?", help="Default: all buckets.")
+        verify.add_argument("--repair", action="store_true", help="Queue what a destination lacks.")
+        verify.add_argument(
+            "--all", action="store_true", help="Include replicas, and objects older than the rules."
+        )
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        super().handle(*args, **options)
+        if self._differs and not options["repair"]:
+            raise CommandError(
+                "The sides differ; --repair sends what is missing.", returncode=DIFFERS
+            )
+
+    def status(self, options: Options) -> Answer:
+        return [links.status(link) for link in _links(options)]
+
+    def failures(self, options: Options) -> Answer:
+        failing = Transfer.objects.filter(link__in=_links(options), attempts__gt=0).select_related(
+            "link"
+        )
+        return [
+            {
+                "destination": one.link.destination,
+                "action": one.action,
+                "key": one.key,
+                "attempts": one.attempts,
+                "last_error": one.last_error,
+            }
+            for one in failing.order_by("id")[:1000]
+        ]
+
+    def verify(self, options: Options) -> Answer:
+        reports = []
+        for link in _links(options):
+            wait_with_progress(
+                links.verify(link, repair=options["repair"], everything=options["all"], actor=ACTOR)
+            )
+            link.refresh_from_db()
+            reports.append(
+                {"bucket": link.bucket.name, "destination": link.destination, **(link.report or {})}
+            )
+        self._differs = any(map(differs, reports))
+        if options["json"] or not reports:
+            return reports
+        return "\n\n".join(
+            f"{one['bucket']} to {one['destination']}\n{report_text(one)}" for one in reports
+        )
+
+
+def _links(options: Options) -> list[Link]:
+    name = options["bucket"]
+    found = list(links.all_links().filter(bucket__name=name) if name else links.all_links())
+    if name and not found:
+        raise CommandError(f"There is no bucket {name} with replication rules.")
+    return found

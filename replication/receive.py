@@ -1,0 +1,99 @@
+"""Committing a version that was written elsewhere, with its id, time and ETag."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from buckets.configuration.acl import GROUPS, Acl
+from buckets.configuration.replication import REPLICA
+from buckets.models import ENABLED
+from buckets.values import BucketView
+from core import clock
+from core.errors import InvalidArgument, InvalidBucketState, RequestTimeTooSkewed, StoreError
+from core.io.streams import Body
+from core.names import is_hex
+from objects.ingest.draft import Draft
+from objects.metadata.commits import Row
+from objects.metadata.found import Found
+from objects.metadata.outcomes import refusal
+from objects.services.write import commit_taken, described
+from objects.store import Store
+from objects.validation import STORED_HEADERS, check_object
+from replication.manifest import Manifest
+
+
+async def receive(store: Store, found: Found, key: str, manifest: Manifest, content: Body) -> None:
+    """Apply a replica. `NoSuchKey` if it amends a version that is not here."""
+    assert found.bucket is not None
+    if found.bucket.versioning != ENABLED:
+        raise InvalidBucketState("The destination bucket must have versioning enabled.")
+    await commit(store, found, key, manifest, content, status=REPLICA)
+
+
+async def commit(
+    store: Store,
+    found: Found,
+    key: str,
+    manifest: Manifest,
+    content: Body,
+    *,
+    status: str | None,
+    md5: bytes | None = None,
+) -> None:
+    """The same for any bucket, with the given replication status. The bucket's tenant owns it."""
+    bucket = found.bucket
+    assert bucket is not None
+    _check(store, manifest)
+    draft = Draft(
+        headers=manifest.headers,
+        metadata=manifest.metadata,
+        tags=manifest.tags,
+        storage_class=manifest.storage_class,
+        acl=_accepted_acl(bucket, manifest.acl),
+        content_md5=md5,
+    )
+    check_object(key, draft)
+    body: dict[str, Any] = msgspec.to_builtins(msgspec.structs.asdict(manifest))
+    body |= described(manifest.identity, found, key, draft) | {
+        "owner_id": None,
+        "replication": status,
+    }
+    del body["id"]  # the commit chooses it, so a lost answer cannot be settled by it
+    row = Row("replica", found, key, body)
+    if manifest.body_bytes:
+        taken = await store.intake.take(
+            content, draft, policy=body["storage_policy"], ack=bucket.ack, name=manifest.identity
+        )
+        await commit_taken(store, found, row, taken)
+    elif (outcome := await store.commit(row, found)).outcome != "done":
+        raise refusal(outcome, row)
+
+
+def _check(store: Store, manifest: Manifest) -> None:
+    for moment in filter(None, (manifest.last_modified, manifest.amended_at)):
+        if not 0 <= moment.timestamp() <= clock.timestamp() + store.config.s3.max_skew_s:
+            raise RequestTimeTooSkewed("The version's time is in the future, or before 1970.")
+    size = sum(map(len, manifest.headers.values()))
+    if manifest.headers.keys() - STORED_HEADERS or size > store.config.limits.header_bytes:
+        raise InvalidArgument("The version has unknown headers, or too long ones.")
+
+
+def _accepted_acl(bucket: BucketView, stored: str | None) -> str | None:
+    """A replica is private where its ACL is not allowed."""
+    if stored is None:
+        return None
+    try:
+        acl = Acl.loads(stored)
+        if not (
+            acl.canned or all(g.grantee in GROUPS or is_hex(str(g.grantee), 64) for g in acl.grants)
+        ):
+            raise ValueError(stored)
+    except (ValueError, TypeError, RecursionError):
+        raise InvalidArgument("The replica's ACL is not valid.") from None
+    try:
+        bucket.configuration.check(acl)
+    except StoreError:
+        return None
+    return acl.dumps()

@@ -1,0 +1,27 @@
+"""The report of a comparison, for a terminal."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from core.wording import counted
+from django_common.commands import table
+
+# The exit status of a command that found something to be missing or different.
+DIFFERS = 3
+
+
+def differs(report: Mapping[str, Any]) -> bool:
+    return bool(report["problems"].keys() - {"extra", "pending"})
+
+
+def report_text(report: Mapping[str, Any]) -> str:
+    problems = ", ".join(f"{name}: {count}" for name, count in report["problems"].items())
+    summary = f"Compared {counted(report['compared'], 'version')}; {problems or 'no differences'}."
+    findings = report["findings"]
+    names = [
+        name
+        for name in ("problem", "bucket", "key", "version", "detail")
+        if any(name in one for one in findings)
+    ]
+    rows = [{name: one.get(name, "") for name in names} for one in findings]
+    return f"{table(rows)}\n{summary}" if rows else summary

@@ -1,0 +1,109 @@
+"""Remotes, and imports from them."""
+
+from __future__ import annotations
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from replication import remotes
+from replication.importing import run as importing
+from replication.models import Import, Remote
+from rest.configuration import Json
+from rest.pagination import PageQuery, page_of, paginate
+from rest.router import route
+from rest.serializers import Shape
+from rest.views import ApiView
+
+
+class RemoteChangeSerializer(Shape):
+    endpoint = serializers.CharField(required=False, max_length=512)
+    access_key = serializers.CharField(required=False)
+    secret_key = serializers.CharField(required=False, write_only=True, max_length=4096)
+    region = serializers.SlugField(required=False, max_length=63)
+    tenant = serializers.CharField(
+        required=False, allow_null=True, help_text="Default: all tenants."
+    )
+    bandwidth = serializers.IntegerField(required=False, min_value=0, help_text="Bytes per second.")
+
+
+class RemoteSerializer(RemoteChangeSerializer):
+    name = serializers.CharField(max_length=64)
+    is_objstore = serializers.BooleanField(read_only=True)
+
+    def to_representation(self, instance: Remote) -> Json:
+        return remotes.describe(instance)
+
+
+class NewImportSerializer(Shape):
+    remote = serializers.CharField()
+    buckets = serializers.ListField(child=serializers.CharField(), default=list, max_length=1000)
+    tenant = serializers.CharField(default=None, allow_null=True)
+
+
+class ImportSerializer(NewImportSerializer):
+    id = serializers.UUIDField()
+    copied_versions = serializers.IntegerField()
+    copied_bytes = serializers.IntegerField()
+    compared = serializers.IntegerField()
+    problems = serializers.DictField(child=serializers.IntegerField())
+    findings = serializers.ListField(child=serializers.DictField(), help_text="The first 1,000.")
+    created = serializers.DateTimeField()
+    finished = serializers.DateTimeField(allow_null=True)
+
+    def to_representation(self, instance: Import) -> Json:
+        return importing.describe(instance)
+
+
+@route("remotes")
+class RemoteListView(ApiView):
+    @extend_schema(parameters=[PageQuery], responses=page_of(RemoteSerializer))
+    def get(self, request: Request) -> Response:
+        """The remotes."""
+        return paginate(Remote.objects.all(), RemoteSerializer, self.query(PageQuery), "name")
+
+    @extend_schema(request=RemoteSerializer, responses={201: RemoteSerializer})
+    def post(self, request: Request) -> Response:
+        """Register a remote, after testing the connection."""
+        remote = remotes.add(**self.body(RemoteSerializer), actor=self.identity.actor)
+        return Response(remotes.describe(remote), status=201)
+
+
+@route("remotes/<str:name>")
+class RemoteView(ApiView):
+    @extend_schema(responses=RemoteSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """One remote."""
+        return Response(remotes.describe(remotes.find(name)))
+
+    @extend_schema(request=RemoteChangeSerializer, responses=RemoteSerializer)
+    def patch(self, request: Request, name: str) -> Response:
+        """Change a remote. New connection settings are tested first."""
+        given = self.body(RemoteChangeSerializer)
+        return Response(
+            remotes.describe(remotes.change(remotes.find(name), **given, actor=self.identity.actor))
+        )
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, name: str) -> Response:
+        """Remove a remote that no rule names."""
+        remotes.remove(name, actor=self.identity.actor)
+        return Response(status=204)
+
+
+@route("imports")
+class ImportListView(ApiView):
+    @extend_schema(parameters=[PageQuery], responses=page_of(ImportSerializer))
+    def get(self, request: Request) -> Response:
+        """The imports with their progress and report, newest first."""
+        return paginate(Import.objects.all(), ImportSerializer, self.query(PageQuery), "-pk")
+
+    @extend_schema(request=NewImportSerializer, responses={202: ImportSerializer})
+    def post(self, request: Request) -> Response:
+        """Start importing the given buckets of a remote, or all of them."""
+        given = self.body(NewImportSerializer)
+        run, _ = importing.start(
+            given["remote"], given["buckets"], given["tenant"], self.identity.actor
+        )
+        return Response(importing.describe(run), status=202)

@@ -1,0 +1,35 @@
+"""Replicas that arrive out of order, or again after a delete, are rebuilt as they were."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from core.io.streams import Whole
+from core.names import new_id
+from replication.manifest import Manifest
+from replication.receive import receive
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import take_snapshot
+
+
+@pytest.mark.parametrize("between", [copy_changes, take_snapshot])
+def test_replicas_are_rebuilt(source, between):
+    space, ids = source.bucket("Enabled"), [new_id() for _ in range(3)]
+
+    def send(number, action="put"):
+        moment = datetime(2020 + number, 1, 1, tzinfo=UTC)
+        manifest = Manifest(
+            action=action, identity=ids[number], last_modified=moment, size=1, force=True
+        )
+        source.run(receive(space.store, source.do(space, "look"), "a", manifest, Whole(b"x")))
+
+    source.do(space, "put", "a", b"local")
+    for number in (2, 0, 1):
+        send(number)
+    between()
+    send(1, "delete")
+    send(1)
+    copy_changes()
+
+    source.rebuild()
+    source.check()

@@ -1,0 +1,41 @@
+"""Compares both sides of a link. The subject is `LINK:MODE`, with `:all` to include everything."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import asdict
+from typing import Any
+
+from core import clock
+from jobs.catalogue import REPLICATION_VERIFY
+from jobs.step import GiveUp, NotYet, Step
+from replication import backlog, sender
+from replication.compare import Comparison
+from replication.inventory import Report
+from replication.models import Link
+from replication.targets.base import Refused, Unavailable
+from workers.context import Context
+from workers.registry import handles
+
+
+@handles(REPLICATION_VERIFY)
+def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    link_id, mode, *everything = subject.split(":")
+    link = Link.objects.filter(id=link_id).first()
+    rules = backlog.rules_of(link.bucket_id) if link else None
+    if link is None or rules is None:
+        return
+    after, so_far = cursor or ("", {})
+    report = Report(**so_far)
+    try:
+        with sender.connect(link) as target:
+            for key in Comparison(link, rules, target, report, mode, bool(everything)).steps(after):
+                yield Step(done=report.compared, cursor=[key, asdict(report)])
+    except (Refused, Unavailable) as error:
+        if mode == "resync":
+            raise NotYet(str(error), after_s=30) from error
+        raise GiveUp(str(error)) from error
+    if mode != "resync":
+        Link.objects.filter(id=link.id).update(
+            report={"at": clock.now().isoformat(), "repair": mode == "repair", **asdict(report)}
+        )
