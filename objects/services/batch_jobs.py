@@ -19,6 +19,7 @@ from jobs.enqueue import enqueue
 from jobs.models import FAILED, LEASED, READY, Job, JobDone
 from objects import blocking
 from objects.access.request import ClientInfo
+from objects.authorization import look_up
 from objects.services import batch, batch_prefix
 from objects.services.batch_prefix import PrefixOperation
 from objects.services.requester import Requester
@@ -61,6 +62,7 @@ def start(
     if who.credential is None:
         raise AccessDenied()
     blocking.call(batch_prefix.check, who, work)
+    _require_scope(who, work)
     own = Job.objects.filter(family=BATCH.name, detail__credential=who.credential)
     if own.exclude(state=FAILED).count() >= MAX_UNFINISHED_JOBS:
         raise LimitExceeded(f"At most {MAX_UNFINISHED_JOBS} batch jobs can be queued at once.")
@@ -99,6 +101,15 @@ def parse_detail(detail: dict[str, Any]) -> tuple[Requester, PrefixOperation]:
         Requester(detail["credential"], ClientInfo(**detail["client"])),
         PrefixOperation(**work | {"at": work["at"] and datetime.fromisoformat(work["at"])}),
     )
+
+
+def _require_scope(who: Requester, work: PrefixOperation) -> None:
+    """Refuse a job whose every item the token's scope would deny. Policies are checked per key."""
+    caller = blocking.call(look_up, who.credential, work.bucket).caller
+    action = "s3:DeleteObject" if work.operation == "delete" else "s3:PutObject"
+    resource = f"arn:aws:s3:::{work.dest_bucket or work.bucket}/{work.prefix}"
+    if caller and caller.scope and not caller.scope.decide(action, resource).allowed:
+        raise AccessDenied(f"The token's scope does not include {action}.")
 
 
 def _principal(who: Requester) -> str:

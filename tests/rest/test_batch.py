@@ -167,3 +167,8 @@ def test_cancelling_or_revoking_stops_a_job(api, bucket):
 
     assert (run_job(cancelled), run_job(revoked)) == ("not due", "gave up")
     assert contents(api, bucket) == {"a": "a"}
+
+
+def test_a_read_only_token_cannot_queue_a_job(api, bucket):
+    work = {"operation": "delete", "bucket": bucket, "prefix": ""}
+    api.new_token(scopes=["read"]).post("batch", work, expect=403)
