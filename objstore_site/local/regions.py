@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import os
 import signal
 import subprocess
 import sys
@@ -13,6 +12,7 @@ from pathlib import Path
 
 import urllib3
 
+from core.config import environment
 from objstore_site.local import credentials
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
@@ -31,7 +31,7 @@ class Region:
         # An inherited setting could give both regions the same database or drives.
         inherited = {
             variable: value
-            for variable, value in os.environ.items()  # noqa: TID251
+            for variable, value in environment().items()
             if not variable.startswith(("OBJSTORE_", "DATABASE_URL", "REDIS_URL"))
         }
         ports = {f"OBJSTORE_{role}_PORT": str(port + n) for role, n in _PORT_OFFSETS.items()}
