@@ -48,6 +48,8 @@ def main() -> None:
         store.wait_for_console()
         ratios = []
         for _ in range(TURNS):
+            # A job that was sent just before the pause would wait a minute to be sent again.
+            data.sql("UPDATE job SET sent_at = NULL WHERE family = 'scrub'")
             data.sql(_PASS)
             wait_for(lambda: data.sql(_RUNNING), "the scrub to run")
             during = asyncio.run(gets_per_s(signer))

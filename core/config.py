@@ -184,7 +184,7 @@ class Jobs:
     trash_s: float = setting("86400", "Maximum time files stay in the trash.", kind=text.number)
     trash_fraction: float = setting("0.05", "Maximum fraction of a drive used by trash.", kind=text.fraction)
     scrub_period_s: float = setting("2592000", "Time within which every shard is verified (30 days).", kind=text.positive_number)
-    scrub_rate: int = setting("32MiB", "Bytes per second that a scrub reads from all drives together; raised as needed to keep the period.", kind=text.size_within("1KiB", "1024GiB"))
+    scrub_rate: int = setting("16MiB", "Bytes per second that a scrub reads from all drives together; raised as needed to keep the period.", kind=text.size_within("1KiB", "1024GiB"))
     move_rate: int = setting("128MiB", "Bytes per second that a rebalance, or the drain of one drive, moves at most.", kind=text.size_within("1KiB", "1024GiB"))
     upload_ttl_s: float = setting("86400", "Age at which an unfinished multipart upload is aborted.", kind=text.positive_number)
 
