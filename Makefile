@@ -8,7 +8,7 @@ FIND_PYTHON = bash requirements/interpreter.sh
 PYTEST_WORKERS ?= 2
 # Tests run shuffled, the same way each time: what passed here is what passes elsewhere. Other numbers try other orders.
 TEST_SEED ?= 20261121
-PYTEST_FLAGS ?= -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
+PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
 .PHONY: help venv venv-dev run run-regions test test-quick lint types format bench chaos clients conformance fuzz lock clean

@@ -34,7 +34,11 @@ INSTALLED_APPS = [
     "rest_framework",
     "drf_spectacular",
     "drf_spectacular_sidecar",
+    "bootstrap",
+    "django_htmx",
+    "lucide",
     "objstore_site",
+    "dashboard",
     "jobs",
     "tenants",
     "storage_nodes",
@@ -48,6 +52,7 @@ INSTALLED_APPS = [
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
+    "dashboard.middleware.SecurityHeaders",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
@@ -59,6 +64,7 @@ MIDDLEWARE = [
     "objstore_site.console.questions.Unanswered",
 ]
 
+LOGIN_URL = "/ui/login/"
 ROOT_URLCONF = "objstore_site.urls"
 ASGI_APPLICATION = "objstore_site.asgi.application"
 WSGI_APPLICATION = "objstore_site.wsgi.application"

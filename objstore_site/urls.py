@@ -1,4 +1,4 @@
-"""The console's paths: the Django admin and the REST API."""
+"""The console's paths: the dashboard, the Django admin and the REST API."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ admin.site.site_title = "objstore"
 admin.site.index_title = "Administration"
 
 urlpatterns = [
-    path("", RedirectView.as_view(url="/admin/")),
+    path("", RedirectView.as_view(url="/ui/")),
+    path("ui/", include("dashboard.urls")),
     path("admin/", admin.site.urls),
     path("", include("rest.urls")),
     # The admin's few style sheets; small enough not to deserve a server of their own.

@@ -21,7 +21,8 @@ FLOORS = [
     ["journal"],
     ["replication"],
     ["events"],
-    ["s3", "rest", "dashboard", "workers"],
+    ["s3", "rest", "workers"],
+    ["dashboard"],
     ["objstore_site"],
 ]
 FLOOR = {package: number for number, floor in enumerate(FLOORS) for package in floor}

@@ -1,0 +1,1 @@
+"""The web dashboard, served under /ui/ on the console port."""

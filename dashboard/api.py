@@ -1,0 +1,105 @@
+"""Calls REST resources in process, so that pages share their validation and permissions."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from io import BytesIO
+from typing import Any
+
+from django.core.handlers.wsgi import WSGIRequest
+from django.core.serializers.json import DjangoJSONEncoder
+from django.http import Http404, HttpRequest
+from django.urls import resolve
+from django.utils.http import urlencode
+
+from core.names import new_id
+from core.request_context import RequestContext, acting_as
+from rest.router import PREFIX
+from rest.views import TENANT_HEADER
+from tenants.roles import Identity
+
+# What policy conditions and absolute URLs depend on.
+_INHERITED = (
+    "REMOTE_ADDR",
+    "SERVER_NAME",
+    "SERVER_PORT",
+    "HTTP_HOST",
+    "HTTP_REFERER",
+    "HTTP_USER_AGENT",
+)
+
+
+@dataclass(frozen=True)
+class Api:
+    """Paths are below /api/v1/ and not percent-encoded. Errors are raised, not rendered."""
+
+    request: HttpRequest
+    identity: Identity
+    tenant: str | None
+
+    def get(self, path: str, /, **query: Any) -> Any:
+        return self.send("GET", path, query=query).data
+
+    def post(self, path: str, body: Any = None, /, **query: Any) -> Any:
+        return self.send("POST", path, body, query=query).data
+
+    def put(self, path: str, body: Any = None, /, **query: Any) -> Any:
+        return self.send("PUT", path, body, query=query).data
+
+    def patch(self, path: str, body: Any = None, /, **query: Any) -> Any:
+        return self.send("PATCH", path, body, query=query).data
+
+    def delete(self, path: str, /, **query: Any) -> Any:
+        return self.send("DELETE", path, query=query).data
+
+    def send(
+        self,
+        method: str,
+        path: str,
+        body: Any = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str | None] | None = None,
+    ) -> Any:
+        """The resource's response. Parameters and headers that are None are left out."""
+        match = resolve(f"/{PREFIX}{path}")
+        resource: Any = getattr(match.func, "cls", None)
+        if resource is None:
+            raise Http404
+        inner = self._request(method, body, query or {}, headers or {})
+        view = resource()
+        view.setup(inner, **match.kwargs)
+        view.request = view.initialize_request(inner)
+        view.request.user, view.request.auth = self.request.user, self.identity
+        view.context = RequestContext(
+            operation=f"{method.lower()}_{view.resource_name()}",
+            principal=self.identity.actor,
+            request_id=new_id().hex,
+            source_address=inner.META.get("REMOTE_ADDR", ""),
+            origin="console",
+        )
+        with acting_as(view.context):
+            view.initial(view.request)
+            handler = getattr(view, method.lower(), view.http_method_not_allowed)
+            return handler(view.request, **match.kwargs)
+
+    def _request(
+        self, method: str, body: Any, query: Mapping[str, Any], headers: Mapping[str, str | None]
+    ) -> HttpRequest:
+        content = b"" if body is None else json.dumps(body, cls=DjangoJSONEncoder).encode()
+        given = {name: value for name, value in query.items() if value is not None}
+        environ = {name: value for name, value in self.request.META.items() if name in _INHERITED}
+        for name, value in {**headers, TENANT_HEADER: self.tenant}.items():
+            if value is not None:
+                environ["HTTP_" + name.upper().replace("-", "_")] = value
+        environ |= {
+            "REQUEST_METHOD": method,
+            "QUERY_STRING": urlencode(given, doseq=True),
+            "CONTENT_TYPE": "application/json",
+            "CONTENT_LENGTH": str(len(content)),
+            "wsgi.input": BytesIO(content),
+            "wsgi.url_scheme": self.request.scheme,
+        }
+        return WSGIRequest(environ)

@@ -1,0 +1,68 @@
+// Behaviour that all pages share, attached by attribute:
+//   data-confirm="Question?"  on a form or its button: ask before submitting
+//   data-open="#dialog", data-close, data-copy="#element", data-toggle-theme  on a button
+"use strict";
+{
+  // This script blocks rendering so that the first paint has the right theme.
+  const root = document.documentElement;
+  const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  root.dataset.bsTheme = localStorage.getItem("theme") ?? preferred;
+
+  const copy = async (button) => {
+    const source = document.querySelector(button.dataset.copy);
+    if (source.select) source.select();
+    else getSelection().selectAllChildren(source);
+    // The clipboard API exists only on HTTPS and localhost.
+    if (navigator.clipboard) await navigator.clipboard.writeText(source.value ?? source.textContent);
+    else document.execCommand("copy");
+    button.classList.add("copied");
+    setTimeout(() => button.classList.remove("copied"), 1500);
+  };
+
+  document.addEventListener("click", ({ target }) => {
+    const button = target.closest("button");
+    if (!button) return;
+    if (button.dataset.open) document.querySelector(button.dataset.open).showModal();
+    if ("close" in button.dataset) button.closest("dialog").close();
+    if (button.dataset.copy) copy(button);
+    if ("toggleTheme" in button.dataset) {
+      root.dataset.bsTheme = root.dataset.bsTheme === "dark" ? "light" : "dark";
+      localStorage.setItem("theme", root.dataset.bsTheme);
+      document.dispatchEvent(new Event("themechange"));
+    }
+  });
+
+  let confirmed = false;
+  document.addEventListener("submit", (event) => {
+    const { target: form, submitter } = event;
+    const question = submitter?.dataset.confirm ?? form.dataset.confirm;
+    if (!question || confirmed) return;
+    event.preventDefault();
+    event.stopPropagation();
+    const dialog = document.getElementById("confirm");
+    dialog.querySelector("p").textContent = question;
+    dialog.returnValue = "";
+    dialog.onclose = () => {
+      confirmed = dialog.returnValue === "yes";
+      if (confirmed) form.requestSubmit(submitter);
+      confirmed = false;
+    };
+    dialog.showModal();
+  }, true);
+
+  // A refresh must not replace the form that is waiting for confirmation.
+  document.addEventListener("htmx:beforeSwap", (event) => {
+    if (document.getElementById("confirm")?.open) event.preventDefault();
+  });
+
+  const showError = (textContent) => {
+    const alert = document.createElement("div");
+    Object.assign(alert, { className: "alert alert-danger", textContent });
+    document.getElementById("messages").replaceChildren(alert);
+  };
+  document.addEventListener("htmx:sendError", () => showError("The console did not answer."));
+  document.addEventListener("htmx:responseError", ({ detail: { xhr } }) => {
+    const isProblem = xhr.getResponseHeader("Content-Type") === "application/problem+json";
+    showError(isProblem ? JSON.parse(xhr.responseText).detail : `The request failed (${xhr.status}).`);
+  });
+}

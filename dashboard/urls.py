@@ -1,0 +1,13 @@
+"""The URL patterns of all modules in `dashboard.pages`."""
+
+from importlib import import_module
+from pkgutil import walk_packages
+
+from dashboard import pages
+from dashboard.router import PAGES
+
+for _module in walk_packages(pages.__path__, f"{pages.__name__}."):
+    import_module(_module.name)
+
+app_name = "ui"
+urlpatterns = PAGES
