@@ -68,7 +68,7 @@ _NAMED = """
 SELECT "offset" FROM extent WHERE segment_id = %s
 """
 _MADE = """
-SELECT (payload #>> '{body,id}')::uuid FROM event WHERE kind IN ('put', 'complete', 'part')
+SELECT (payload #>> '{body,id}')::uuid FROM event WHERE kind IN ('put', 'complete', 'part', 'move')
 """
 
 
