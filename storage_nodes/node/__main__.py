@@ -10,7 +10,7 @@ import uvloop
 
 from core.config import Config, config
 from core.errors import ConfigurationError
-from core.io import descriptors
+from core.io import descriptors, malloc
 from core.observability import logs
 from storage_nodes.node.daemon import NodeOptions, run
 
@@ -21,6 +21,7 @@ def main(arguments: list[str]) -> int:
         settings = config()
         options = _options(arguments, settings)
         descriptors.allow_many()
+        malloc.keep_freed_buffers()
         logs.set_up(f"node {options.name}", settings.logs.level)
         uvloop.run(run(options, settings))
     except ConfigurationError as problem:

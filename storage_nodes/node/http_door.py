@@ -6,8 +6,12 @@ threads; the event loop never touches a disk.
 
 import asyncio
 import logging
+import os
+import socket
+import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -25,9 +29,11 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
+from storage_nodes.formats.channel import PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
 from storage_nodes.node import capability, scrub
+from storage_nodes.node.channel import ChannelServer
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.host import this_host
@@ -41,8 +47,15 @@ Result = TypeVar("Result")
 MAX_BYTES = 16 << 20
 _MAX_NAMES = 10_000
 _MAX_OPEN_FILES = 4096
+_CHANNELS_PER_DRIVE = 256
 _IDLE_S = 600.0
 _PREFIX = "Objstore "
+
+
+@dataclass
+class _Opened:
+    file: OpenFile
+    used_at: float
 
 
 class HttpDoor:
@@ -53,9 +66,10 @@ class HttpDoor:
         self._slots = slots
         self._key = key
         # (drive, handle) -> the file and when it was last asked for.
-        self._files: dict[tuple[UUID, str], tuple[OpenFile, float]] = {}
+        self._files: dict[tuple[UUID, str], _Opened] = {}
         self._creating: dict[tuple[UUID, str], asyncio.Task[None]] = {}
         self._discarding: set[asyncio.Task[None]] = set()
+        self._channels: dict[UUID, dict[threading.Thread, ChannelServer]] = {}
 
     def application(self) -> web.Application:
         app = web.Application(client_max_size=MAX_BYTES, middlewares=[_errors_as_json])
@@ -65,6 +79,7 @@ class HttpDoor:
                 web.get("/health", self._health),
                 web.get("/drives", self._drives),
                 web.post("/drives", self._attach),
+                web.get(f"{drive}/channel", self._channel),
                 web.get(f"{drive}/space", self._space),
                 web.post(f"{drive}/clear_fence", self._clear_fence),
                 web.post(f"{drive}/empty_trash", self._empty_trash),
@@ -83,6 +98,7 @@ class HttpDoor:
                 web.delete(drive + file, self._abandon),
             ]
         )
+        app.on_shutdown.append(self._close_channels)
         return app
 
     def forget_idle_files(self) -> None:
@@ -90,10 +106,10 @@ class HttpDoor:
         drive: one may hang.
         """
         limit = clock.monotonic() - _IDLE_S
-        for place, (file, asked) in list(self._files.items()):
-            if asked < limit:
+        for place, opened in list(self._files.items()):
+            if opened.used_at < limit:
                 del self._files[place]
-                task = asyncio.create_task(self._discard(place[0], file))
+                task = asyncio.create_task(self._discard(place[0], opened.file))
                 self._discarding.add(task)
                 task.add_done_callback(self._discarding.discard)
 
@@ -114,6 +130,29 @@ class HttpDoor:
         return _json(slot.describe())
 
     # -- one drive ----------------------------------------------------------------------------
+
+    async def _channel(self, request: web.Request) -> web.Response:
+        slot, drive = self._allowed(request, "channel", None), UUID(request.match_info["drive"])
+        if request.headers.get("Upgrade") != PROTOCOL or request.transport is None:
+            raise InvalidArgument(f"A channel needs Upgrade: {PROTOCOL}.")
+        known = self._channels.get(drive, {})
+        running = self._channels[drive] = {one: known[one] for one in known if one.is_alive()}
+        if len(running) >= _CHANNELS_PER_DRIVE:
+            raise NodeUnreachable("Too many channels are open to this drive.")
+        connection = socket.socket(
+            fileno=os.dup(request.transport.get_extra_info("socket").fileno())
+        )
+        request.transport.abort()
+        server = ChannelServer(connection, slot, self._key.secret, partial(self._file, drive))
+        thread = threading.Thread(target=server.serve, name="channel", daemon=True)
+        running[thread] = server
+        thread.start()
+        return web.Response()  # never sent: the thread has the connection
+
+    async def _close_channels(self, app: web.Application) -> None:
+        for running in self._channels.values():
+            for server in running.values():
+                server.stop()
 
     async def _space(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "space", None)
@@ -204,9 +243,15 @@ class HttpDoor:
         header = await request.read()
         place = _place(request)
 
+        def on_drive(drive: Drive) -> OpenFile:
+            file = drive.create(name, purpose, size, header)
+            if request.query.get("uncached") == "1":
+                drive.disk.bypass_cache(file.fd.fd)
+            return file
+
         async def create() -> None:
-            file = await _in_drive(slot, lambda drive: drive.create(name, purpose, size, header))
-            self._files[place] = (file, clock.monotonic())
+            file = await _in_drive(slot, on_drive)
+            self._files[place] = _Opened(file, clock.monotonic())
 
         # A repeated request waits for the one before it, whose connection broke: two files under
         # one handle would share what is written.
@@ -247,7 +292,7 @@ class HttpDoor:
         size = int(request.query["size"]) if "size" in request.query else None
         opened = self._files.pop(_place(request), None)
         if opened is not None and slot.uuid is not None:
-            await self._discard(slot.uuid, opened[0], size)
+            await self._discard(slot.uuid, opened.file, size)
         return _json(None)
 
     async def _discard(self, drive: UUID, file: OpenFile, size_bytes: int | None = None) -> None:
@@ -261,11 +306,15 @@ class HttpDoor:
     def _opened(self, request: web.Request, operation: str) -> tuple[Slot, OpenFile]:
         name = _queried_name(request)
         slot = self._allowed(request, operation, name)
-        opened = self._files.get(_place(request))
-        if opened is None or opened[0].name != name:
+        return slot, self._file(*_place(request), name)
+
+    def _file(self, drive: UUID, handle: str, name: FileName) -> OpenFile:
+        """Channels call this from their threads, so it must not add to the dictionary."""
+        opened = self._files.get((drive, handle))
+        if opened is None or opened.file.name != name:
             raise ShardMissing("No such file is open here.", shard=name)
-        self._files[_place(request)] = (opened[0], clock.monotonic())
-        return slot, opened[0]
+        opened.used_at = clock.monotonic()
+        return opened.file
 
     def _allowed(self, request: web.Request, operation: str, name: FileName | None) -> Slot:
         drive = UUID(request.match_info["drive"])

@@ -22,6 +22,7 @@ from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
 from storage_nodes.read.damage import SLOW_S, Damage
 from storage_nodes.read.race import Pace
+from storage_nodes.read.remote import RemoteReads
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
 
@@ -39,6 +40,7 @@ class Reader:
 
     def __init__(self, shards: ShardReads, rows: Rows, damage: Damage, pace: Pace) -> None:
         self.shards = shards
+        self.remote = RemoteReads(shards, damage)
         self._rows = rows
         self._damage = damage
         self._pace = pace
@@ -197,12 +199,16 @@ class Reader:
         )
         task = self._cold.get(key)
         if task is None:
-            task = asyncio.create_task(self.read_thoroughly(located, start, stop))
+            task = asyncio.create_task(self._fetch(located, start, stop))
             self._cold[key] = task
             task.add_done_callback(lambda done: self._was_read(key, done))
         else:
             metrics.coalesced.add()
         return await asyncio.shield(task)
+
+    async def _fetch(self, located: Located, start: int, stop: int) -> bytes:
+        found = await self.remote.read(located, start, stop)
+        return await self.read_thoroughly(located, start, stop) if found is None else bytes(found)
 
     def _was_read(self, key: _ReadKey, task: "asyncio.Task[bytes]") -> None:
         self._cold.pop(key, None)

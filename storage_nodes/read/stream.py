@@ -3,7 +3,8 @@
 Here: cutting extents into windows, reading ahead by one, the quick way for what is in the page
 cache. Not here: what is done when a drive is missing, slow or wrong (`reader.read_thoroughly`).
 
-Promise: pieces come out verified, in order, at most `WINDOW` bytes each; memory is two of them. A
+Promise: pieces come out verified, in order, at most `WINDOW` bytes each; memory is two of them,
+or two spans from other hosts (`remote`). A
 piece stays valid until the next is asked for. A location that went stale is looked up once per
 window. Who reads what is deleted meanwhile gets all of it, as long as the trash has it.
 """
@@ -20,6 +21,7 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.located import Located
 from storage_nodes.policy import policy
 from storage_nodes.read.reader import Reader
+from storage_nodes.read.remote import Span, is_remote
 from storage_nodes.read.shard_reads import OpenShard
 from storage_nodes.read.window import striping_of
 
@@ -39,6 +41,7 @@ class Stream:
         "_locateds",
         "_reader",
         "_refresh",
+        "_span",
         "_stop",
         "_threads",
         "_windows",
@@ -58,6 +61,7 @@ class Stream:
         self._locateds = locateds
         self._refresh = refresh
         self._gone: UUID | None = None
+        self._span: Span | None = None
         self._at = start
         self._stop = stop
         self._windows = windows(locateds, start, stop)
@@ -78,6 +82,7 @@ class Stream:
         """Stop reading ahead. Harmless when repeated."""
         task, self._ahead = self._ahead, None
         self._windows = iter(())
+        self._span = None
         if task is not None:
             task.cancel()
             await asyncio.wait([task])
@@ -120,11 +125,19 @@ class Stream:
 
     async def _quickly(self, located: Located, start: int, stop: int) -> Piece | None:
         """What lies in the page cache. Coded windows are gathered and verified in a thread."""
+        if self._span and (ahead := self._span.cut(located, start, stop)):
+            return ahead
+        self._span = None
         if located.record_size is not None:
-            return self._reader.read_now(located, start, stop)
+            found = self._reader.read_now(located, start, stop)
+            return found or await self._reader.remote.read(located, start, stop)
         shards = await self._data_shards(located)
         if shards is None:
             return None
+        if any(map(is_remote, shards)):
+            limit = min(located.length, start + self._stop - self._at)
+            self._span = await self._reader.remote.span(located, start, stop, limit)
+            return self._span.cut(located, start, stop)
         first, last = located.offset + start, located.offset + stop
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._threads, _cells, located, shards, first, last)

@@ -1,14 +1,15 @@
-"""A drive of a node on another host, over HTTP.
+"""A drive of a node on another host, over HTTP; reads and writes use data channels if they can.
 
 Every request has a time-out and a capability of its own; connections are pooled. A request whose
 connection broke is sent once more, because every operation may be repeated; a time-out is not.
 """
 
+import asyncio
 import secrets
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 from uuid import UUID
 
 import aiohttp
@@ -16,9 +17,13 @@ import orjson
 
 from core import clock
 from core.errors import DriveGone, NodeUnreachable, ShardMissing
+from core.io.malloc import unfilled
+from storage_nodes.formats.channel import READ, READ_TRASHED, REQUEST, WRITE, WRITE_SYNC
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
+from storage_nodes.stores.breaker import Breaker
+from storage_nodes.stores.channel_pool import ChannelPool
 from storage_nodes.stores.link import error_of
 
 _ATTEMPTS = 2
@@ -34,6 +39,14 @@ class HttpNode:
     def __init__(self, address: str, *, secret: bytes, timeout_s: float) -> None:
         self._address = address.rstrip("/")
         self._secret = secret
+        self._timeout_s = timeout_s
+        url = urlsplit(self._address)
+        # A proxy that adds TLS or a path cannot pass channels on.
+        self._is_direct = url.scheme == "http" and not url.path
+        self.breaker = Breaker(
+            url.hostname or "", url.port or (80 if url.scheme == "http" else 443)
+        )
+        self._pools: dict[tuple[str, UUID], ChannelPool] = {}
         self._session = aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=timeout_s),
             connector=aiohttp.TCPConnector(limit=_CONNECTIONS_PER_NODE),
@@ -59,9 +72,13 @@ class HttpNode:
             raise NodeUnreachable("The node's address has changed.")
         for attempt in range(1, _ATTEMPTS + 1):
             try:
-                async with self._session.request(
-                    method, self._address + path, params=query, data=body, headers=headers
-                ) as answer:
+                async with (
+                    self.breaker.guard(),
+                    self._session.request(
+                        method, self._address + path, params=query, data=body, headers=headers
+                    ) as answer,
+                ):
+                    self.breaker.has_answered = True
                     content = await answer.read()
                     if answer.status == 200:
                         return content
@@ -89,7 +106,19 @@ class HttpNode:
         )
         return orjson.loads(answer)
 
+    def channels(self, operation: str, drive: UUID) -> ChannelPool:
+        pool = self._pools.get((operation, drive))
+        if pool is None:
+            pool = ChannelPool(operation, drive, self.breaker, self._secret, self._timeout_s)
+            self._pools[operation, drive] = pool
+            if self._session.closed or not self._is_direct:
+                pool.close()
+        return pool
+
     async def close(self) -> None:
+        for pool in self._pools.values():
+            pool.close()
+        self.breaker.close()
         await self._session.close()
 
 
@@ -99,11 +128,12 @@ class HttpShardStore:
     def __init__(self, drive: UUID, node: HttpNode) -> None:
         self.drive = drive
         self._node = node
+        self.read_channels = node.channels("read", drive)
+        self.write_channels = node.channels("write", drive)
 
     @property
     def is_silent(self) -> bool:
-        """Nobody knows: a request whose time is over is broken off."""
-        return False
+        return self._node.breaker.is_open
 
     async def create(
         self,
@@ -119,6 +149,8 @@ class HttpShardStore:
         query: dict[str, str] = {"purpose": purpose}
         if size_bytes is not None:
             query["size"] = str(size_bytes)
+        if uncached:
+            query["uncached"] = "1"
         # Unanswered, it may have come into being; the node drops it after ten idle minutes.
         await file.ask("POST", "", "create", query, bytes(header))
         return file
@@ -231,12 +263,25 @@ class HttpShardFile:
         self._handle = handle
         self._end = end  # of what was written, or may have been
         self._published = published
+        self._ticket = store.write_channels.ticket(name, handle)
         self._is_open = True
 
     async def write(self, offset: int, buffers: Sequence[Buffer], *, sync: bool = False) -> None:
         self._check()
+        length = sum(map(len, buffers))
+        self._end = max(self._end, offset + length)
+        if length <= _MAX_BYTES and (channel := self._store.write_channels.pick()):
+            ticket = self._ticket.current()
+            head = REQUEST.pack(WRITE_SYNC if sync else WRITE, len(ticket), offset, length)
+            try:
+                await channel.request([head + ticket, *buffers])
+                return
+            except ConnectionError:
+                pass  # repeated below
+            except BaseException:
+                self._is_open = False
+                raise
         joined = memoryview(b"".join(buffers))
-        self._end = max(self._end, offset + len(joined))
         for start in range(0, len(joined), _MAX_BYTES) or [0]:
             piece = bytes(joined[start : start + _MAX_BYTES])
             last = start + len(piece) == len(joined)
@@ -309,10 +354,25 @@ class HttpShardReader:
         self._store = store
         self._also = {"trashed": "1"} if trashed else {}
         self._is_open = True
+        self._ticket = store.read_channels.ticket(name)
+
+    def start_read(self, offset: int, places: Sequence[memoryview]) -> asyncio.Future[int] | None:
+        """Receive into `places`, one after another. None if no channel is open."""
+        channel = self._store.read_channels.pick()
+        if channel is None:
+            return None
+        ticket, operation = self._ticket.current(), READ_TRASHED if self._also else READ
+        head = REQUEST.pack(operation, len(ticket), offset, sum(map(len, places)))
+        return channel.request([head + ticket], places)
 
     async def read(self, offset: int, length: int) -> bytes:
         if not self._is_open:
             raise ShardMissing("The reader is closed.", shard=self.name)
+        if 0 < length <= _MAX_BYTES:
+            place = memoryview(unfilled(length))
+            if reading := self.start_read(offset, [place]):
+                with suppress(ConnectionError):
+                    return bytes(place[: await reading])
         pieces = []
         while length > 0:
             asked = min(length, _MAX_BYTES)

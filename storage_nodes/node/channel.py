@@ -1,0 +1,133 @@
+"""Serves one data channel in a thread of its own, so a drive that hangs blocks no other."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from collections.abc import Callable
+from contextlib import suppress
+
+import orjson
+
+from core import clock
+from core.errors import StoreError
+from core.io.malloc import page_aligned
+from storage_nodes.formats.channel import (
+    IDLE_S,
+    MAX_BYTES,
+    PROTOCOL,
+    READ_TRASHED,
+    REQUEST,
+    RESPONSE,
+    WRITE,
+    WRITE_SYNC,
+)
+from storage_nodes.formats.shard_name import FileName, parse_name
+from storage_nodes.node import capability
+from storage_nodes.node.drafts import OpenFile
+from storage_nodes.node.slot import Slot
+
+_ACCEPTED = (
+    f"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n\r\n"
+)
+_SENDFILE_FROM = 32 << 10
+_KNOWN_TICKETS = 256
+
+
+class ChannelServer:
+    """Answers requests in order. `find_file` returns the file that is open under a handle."""
+
+    def __init__(
+        self,
+        connection: socket.socket,
+        slot: Slot,
+        secret: bytes,
+        find_file: Callable[[str, FileName], OpenFile],
+    ) -> None:
+        self._socket, self._slot, self._secret = connection, slot, secret
+        self._find_file = find_file
+        self._input = connection.makefile("rb")
+        self._tickets: dict[tuple[str, bytes], tuple[FileName, str, int]] = {}
+
+    def serve(self) -> None:
+        """Until the client leaves, is idle or breaks the protocol."""
+        with self._socket, self._input, suppress(OSError, EOFError, ValueError):
+            self._socket.setblocking(True)
+            # The kernel's time-outs: Python's own would cost a poll for every call.
+            for option in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO):
+                self._socket.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", IDLE_S, 0))
+            self._socket.sendall(_ACCEPTED.encode())
+            while True:
+                try:
+                    self._answer()
+                except StoreError as error:
+                    text = orjson.dumps({"code": error.code, "message": str(error)})
+                    self._socket.sendall(RESPONSE.pack(-len(text)) + text)
+
+    def stop(self) -> None:
+        with suppress(OSError):
+            self._socket.shutdown(socket.SHUT_RDWR)
+
+    def _answer(self) -> None:
+        operation, ticket_length, offset, length = REQUEST.unpack(self._take(REQUEST.size))
+        if operation > WRITE_SYNC or length > MAX_BYTES or offset >= 1 << 62:
+            raise ValueError("invalid frame")
+        ticket = self._take(ticket_length)
+        if operation < WRITE:
+            name, _ = self._authorize("read", ticket)
+            self._read(name, offset, length, trashed=operation == READ_TRASHED)
+            return
+        body = page_aligned(length)
+        if self._input.readinto(body) != length:
+            raise EOFError
+        name, handle = self._authorize("write", ticket)
+        drive, file = self._slot.present(), self._find_file(handle, name)
+        drive.write(file, offset, [body], sync=operation == WRITE_SYNC)
+        self._socket.sendall(RESPONSE.pack(0))
+        if operation == WRITE and not file.published:
+            drive.disk.start_writing_back(file.fd.fd)
+
+    def _read(self, name: FileName, offset: int, length: int, *, trashed: bool) -> None:
+        drive = self._slot.present()
+        if length < _SENDFILE_FROM:
+            content = drive.read(name, offset, length, trashed=trashed)
+            self._socket.sendall(RESPONSE.pack(len(content)) + content)
+            return
+        fd, size = drive.open(name, trashed=trashed)
+        try:
+            end = max(offset, min(size, offset + length))
+            self._socket.sendall(
+                RESPONSE.pack(end - offset), socket.MSG_MORE if end > offset else 0
+            )
+            # A failure from here on closes the channel; the client learns why over HTTP.
+            while offset < end:
+                if not (sent := os.sendfile(self._socket.fileno(), fd, offset, end - offset)):
+                    raise EOFError
+                offset += sent
+        finally:
+            os.close(fd)
+
+    def _take(self, count: int) -> bytes:
+        taken = self._input.read(count) or b""
+        if len(taken) < count:
+            raise EOFError
+        return taken
+
+    def _authorize(self, operation: str, ticket: bytes) -> tuple[FileName, str]:
+        known, now = self._tickets.get((operation, ticket)), clock.timestamp()
+        if known is None or known[2] < now:
+            text, handle, granted = ticket.decode().split(" ")
+            name = parse_name(text)
+            capability.check(
+                self._secret,
+                granted,
+                operation=operation,
+                subject=str(self._slot.uuid),
+                name=name,
+                now=now,
+            )
+            if len(self._tickets) >= _KNOWN_TICKETS:
+                self._tickets.clear()
+            known = self._tickets[operation, ticket] = (name, handle, int(granted.split(":")[-2]))
+        return known[:2]

@@ -1,0 +1,121 @@
+"""The data channels to one drive. They open in the background, so no request waits for one."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import ExitStack, suppress
+from uuid import UUID
+
+from core import clock
+from storage_nodes.formats.channel import PROTOCOL
+from storage_nodes.formats.shard_name import FileName
+from storage_nodes.node import capability
+from storage_nodes.stores.breaker import Breaker
+from storage_nodes.stores.channel import Channel
+
+_MAX_CHANNELS = 4
+# After a refusal, as by a node of an earlier release.
+_RETRY_S = 5.0
+
+
+class Ticket:
+    """A file's name and handle with a capability, which is renewed well before it expires."""
+
+    __slots__ = ("_drive", "_handle", "_issued", "_name", "_operation", "_secret", "_text")
+
+    def __init__(
+        self, secret: bytes, operation: str, drive: UUID, name: FileName, handle: str
+    ) -> None:
+        self._secret, self._operation, self._drive = secret, operation, drive
+        self._name, self._handle = name, handle
+        self._issued, self._text = 0.0, b""
+
+    def current(self) -> bytes:
+        now = clock.timestamp()
+        if not 0 <= now - self._issued < capability.LIFETIME_S / 6:
+            granted = capability.issue(
+                self._secret,
+                operation=self._operation,
+                subject=str(self._drive),
+                name=self._name,
+                now=now,
+            )
+            self._issued, self._text = now, f"{self._name} {self._handle} {granted}".encode()
+        return self._text
+
+
+class ChannelPool:
+    """For `read` or for `write`: a read must not queue behind an fsync."""
+
+    def __init__(
+        self, operation: str, drive: UUID, breaker: Breaker, secret: bytes, timeout_s: float
+    ) -> None:
+        self._operation, self._drive, self._breaker = operation, drive, breaker
+        self._secret, self._timeout_s = secret, timeout_s
+        # Reads that share a channel share its system calls.
+        self._depth = 8 if operation == "read" else 1
+        self._channels: list[Channel] = []
+        self._opening: asyncio.Task[None] | None = None
+        self._not_before = 0.0
+
+    def ticket(self, name: FileName, handle: str = "-") -> Ticket:
+        return Ticket(self._secret, self._operation, self._drive, name, handle)
+
+    def pick(self) -> Channel | None:
+        """None: use plain HTTP this time."""
+        if self._breaker.is_open:
+            return None
+        for channel in self._channels:
+            if channel.is_open and len(channel.pending) < self._depth:
+                return channel
+        self._channels = [channel for channel in self._channels if channel.is_open]
+        may_open = len(self._channels) < _MAX_CHANNELS and clock.monotonic() >= self._not_before
+        if may_open and (self._opening is None or self._opening.done()):
+            self._opening = asyncio.create_task(self._open())
+        return min(self._channels, key=lambda channel: len(channel.pending), default=None)
+
+    def close(self) -> None:
+        self._not_before = float("inf")
+        if self._opening is not None:
+            self._opening.cancel()
+        for channel in self._channels:
+            channel.close()
+
+    async def _open(self) -> None:
+        loop = asyncio.get_running_loop()
+        try:
+            async with asyncio.timeout(self._timeout_s):
+                for family, *_, address in await loop.getaddrinfo(
+                    *self._breaker.address, type=socket.SOCK_STREAM
+                ):
+                    with ExitStack() as cleanup, suppress(OSError):
+                        connection = cleanup.enter_context(socket.socket(family))
+                        connection.setblocking(False)
+                        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                        await loop.sock_connect(connection, address)
+                        await self._upgrade(connection)
+                        self._channels.append(Channel(connection, self._breaker, self._timeout_s))
+                        cleanup.pop_all()
+                        return
+        except OSError:
+            pass  # requests go over HTTP, which reports what is wrong
+        self._not_before = clock.monotonic() + _RETRY_S
+
+    async def _upgrade(self, connection: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
+        granted = capability.issue(
+            self._secret,
+            operation="channel",
+            subject=str(self._drive),
+            name=None,
+            now=clock.timestamp(),
+        )
+        request = (
+            f"GET /drives/{self._drive}/channel HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\n"
+            f"Upgrade: {PROTOCOL}\r\nAuthorization: Objstore {granted}\r\n\r\n"
+        )
+        await loop.sock_sendall(connection, request.encode())
+        response = await loop.sock_recv(connection, 4096)
+        if not (response.startswith(b"HTTP/1.1 101 ") and response.endswith(b"\r\n\r\n")):
+            raise ConnectionError("The node refused the channel.")

@@ -1,0 +1,142 @@
+"""Data channels to a real node, the fast read path over them, and the circuit breaker."""
+
+import asyncio
+import socket
+from random import Random
+from uuid import uuid4
+
+import pytest
+
+from core.errors import CapabilityRefused, NodeUnreachable, ShardMissing
+from storage_nodes.formats.channel import MAX_BYTES, READ, REQUEST, WRITE
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.stores import channel_pool
+from storage_nodes.stores.http import HttpNode, HttpShardStore
+from tests.support import read_bench
+from tests.support.nodes import running_node
+
+CONTENT = Random(1).randbytes(7_000_001)
+
+
+@pytest.fixture(scope="module")
+def node():
+    with running_node(drives=12) as running:
+        yield running
+
+
+async def until(condition):
+    async with asyncio.timeout(60):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
+async def connected(store):
+    await until(lambda: store.read_channels.pick() and store.write_channels.pick())
+    return store
+
+
+@pytest.fixture
+async def store(node):
+    store = await connected(node.http())
+    yield store
+    await store.close()
+
+
+async def stored(store):
+    name = ShardName(uuid4(), 1, 0)
+    file = await store.create(name, purpose="shard", uncached=True)
+    await file.write(0, [CONTENT[:5], b"", memoryview(CONTENT)[5:]], sync=True)
+    await file.publish()
+    return await store.open(name)
+
+
+async def test_pipelined_reads_get_their_own_bytes_among_cancelled_and_failed_ones(store):
+    reader, gone, chance = await stored(store), await stored(store), Random(2)
+    await store.trash(gone.name)
+    reads = []
+    for _ in range(200):
+        offset = chance.randrange(len(CONTENT) + 500_000)
+        places = [memoryview(bytearray(chance.choice([1, 4096, 90_000]))) for _ in range(3)]
+        reader.start_read(0, [memoryview(bytearray(100))]).cancel()
+        reads.append(
+            (offset, places, gone.start_read(0, places), reader.start_read(offset, places))
+        )
+    for offset, places, failing, read in reads:
+        with pytest.raises(ShardMissing):
+            await failing
+        count = await read
+        assert b"".join(places)[:count] == CONTENT[offset : offset + sum(map(len, places))]
+
+
+async def test_a_ticket_covers_one_operation_on_one_segment(store):
+    name, other = (await stored(store)).name, (await stored(store)).name
+    ticket = store.read_channels.ticket(name).current()
+    for operation, given in (
+        (WRITE, ticket),
+        (READ, ticket.replace(str(name).encode(), str(other).encode(), 1)),
+    ):
+        with pytest.raises(CapabilityRefused):
+            await store.read_channels.pick().request(
+                [REQUEST.pack(operation, len(given), 0, 0), given]
+            )
+
+
+async def test_requests_on_a_channel_that_breaks_are_repeated(store):
+    name, invalid = ShardName(uuid4(), 1, 0), [REQUEST.pack(READ, 0, 0, MAX_BYTES + 1)]
+    file = await store.create(name, purpose="pack")
+    reader = await store.open(name)
+    breaking = [store.write_channels.pick().request(invalid)]
+    await file.write(0, [b"kept"], sync=True)
+    breaking.append(store.read_channels.pick().request(invalid))
+    assert await reader.read(0, 10) == b"kept"
+    assert [type(one.exception()) for one in breaking] == [ConnectionError] * 2
+
+
+async def test_a_node_that_refuses_channels_is_used_over_http(node, monkeypatch):
+    monkeypatch.setattr(channel_pool, "PROTOCOL", "objstore-data/99")
+    store = node.http()
+    assert await (await stored(store)).read(0, len(CONTENT)) == CONTENT
+    assert store.write_channels.pick() is None
+    await store.close()
+
+
+@pytest.mark.parametrize("is_coded", [True, False])
+async def test_ranges_are_right_and_damage_is_never_served(node, is_coded):
+    http, chance, paths = node.http_node(), Random(3), {}
+    async with read_bench.reading() as bench:
+        bench.fleet.release = lambda: None  # real drives have no gates
+        for number, drive, path in zip(bench.fleet.stores, node.drives, node.paths, strict=False):
+            bench.fleet.stores[number], paths[number] = (
+                await connected(HttpShardStore(drive, http)),
+                path,
+            )
+        content = CONTENT if is_coded else CONTENT[:700_000]
+        places = await bench.coded(content) if is_coded else [await bench.packed(content)]
+        for _ in range(20):
+            start, stop = sorted(chance.sample(range(len(content)), 2))
+            assert await bench.streamed(places, start, stop) == content[start:stop]
+        place = places[0]
+        for index in (0, 1):
+            with (
+                paths[place.drives[index]] / ShardName(place.segment_id, place.epoch, index).path
+            ).open("r+b") as file:
+                file.seek(HEADER_SIZE + 70_000)
+                file.write(b"damage")
+        assert await bench.streamed(places, 0, len(content)) == content
+    await http.close()
+
+
+async def test_the_breaker_opens_while_a_host_is_cut_off():
+    # Once its backlog is full, a listener drops connection attempts as a cut cable does.
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as listener:
+        http = HttpNode(
+            f"http://127.0.0.1:{listener.getsockname()[1]}", secret=b"k", timeout_s=3600
+        )
+        with pytest.raises(NodeUnreachable, match="did not answer"):
+            await http.drives("node")
+        with pytest.raises(NodeUnreachable, match="host is unreachable"):
+            await http.drives("node")
+        listener.listen(16)
+        await until(lambda: not http.breaker.is_open)
+        await http.close()
