@@ -1,0 +1,1 @@
+"""A document library that keeps its files in objstore."""
