@@ -10,7 +10,7 @@ name: objstore
 
 x-store: &store
   image: objstore
-  build: .
+  pull_policy: never
   restart: unless-stopped
   init: true
   stop_grace_period: 40s
@@ -36,7 +36,7 @@ services:
   postgres:
     image: postgres:16
     restart: unless-stopped
-    command: ["postgres", "-c", "max_connections=200", "-c", "shared_buffers=256MB"]
+    command: ["postgres", "-c", "max_connections=2000", "-c", "shared_buffers=256MB"]
     environment:
       POSTGRES_USER: objstore
       POSTGRES_DB: objstore
@@ -45,7 +45,7 @@ services:
     volumes:
       - postgres:/var/lib/postgresql/data
     healthcheck:
-      test: ["CMD-SHELL", "pg_isready -U objstore -d objstore"]
+      test: ["CMD-SHELL", "pg_isready -h 127.0.0.1 -U objstore -d objstore"]
       interval: 2s
       retries: 60
 
@@ -60,6 +60,8 @@ services:
 
   prepare:
     <<: *store
+    build: .
+    pull_policy: build
     restart: "no"
     command: ["python", "manage.py", "prepare_store", "--nodes", "--node-address", "http://node-{number}:{port}"]
     volumes:

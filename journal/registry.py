@@ -47,7 +47,7 @@ TABLES = (
     Table("audit", "audit"),
     Table("default_policy"),
     Table("zone", "place"),
-    Table("node", "place", ignore=("host", "state", "last_seen")),
+    Table("node", "place", ignore=("host", "state", "last_seen", "key_fingerprint")),
     Table(
         "drive",
         "place",

@@ -19,7 +19,8 @@ commands:
   serve ROLE            start one process of a cluster
   tenant, user, key     manage accounts and access keys
   bucket, drive, jobs   inspect and change buckets, drives and background jobs
-  cluster               show status, register nodes, verify data
+  cluster               show status, add hosts, verify data
+  doctor                check this host and say how to fix what is wrong
   rebuild               restore a lost database from the drives
   help                  list all management commands
 

@@ -13,12 +13,13 @@ from core.errors import ConfigurationError
 from core.request_context import acting_as
 from core.settings.flags import consume_flags
 from django_common.commands import command_context
+from objstore_site.hosts import membership
 from objstore_site.running import reach_running_store
 
 # What needs no database.
 OFFLINE = {
     "help", "check", "makemigrations", "diffsettings", "collectstatic", "findstatic",
-    "s3_compatibility",
+    "s3_compatibility", "doctor",
 }  # fmt: skip
 # What is for a store that does not run: it brings its own database.
 STOPPED = {"rebuild"}
@@ -29,6 +30,7 @@ def main() -> None:
     default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
     try:
         sys.argv[1:] = consume_flags(sys.argv[1:])
+        membership.apply()
         if not STOPPED & set(sys.argv[1:2]):
             reach_running_store()
         _refuse_without_store(sys.argv[1:])
@@ -44,6 +46,8 @@ def _refuse_without_store(arguments: list[str]) -> None:
     """Say where a store was looked for, instead of failing to connect to nothing."""
     asks_only = not arguments or arguments[0].startswith("-") or {"-h", "--help"} & {*arguments}
     if asks_only or arguments[0] in OFFLINE | STOPPED or config().database.url:
+        return
+    if arguments[:2] in (["cluster", "init"], ["cluster", "join"]):
         return
     django.setup()
     if arguments[0] not in get_commands():

@@ -20,9 +20,11 @@ from core.config import config, default_environment
 from core.errors import ConfigurationError
 from core.observability import logs
 from core.settings.flags import consume_flags, settings_parser
-from objstore_site.local.drives import node_drives
+from objstore_site.hosts import membership
+from objstore_site.local.drives import node_drives, remembered_drives
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
+from storage_nodes.node import added_drives
 
 # Background work yields to the data path where Linux compares processes. Where it compares sessions
 # first (sched(7), "The autogroup feature"), each keeps its share.
@@ -45,9 +47,16 @@ def console(arguments: argparse.Namespace) -> None:
 def node(arguments: argparse.Namespace) -> None:
     """A storage node for the given drives."""
     settings = config().nodes
+    if arguments.node.isdecimal():
+        arguments.number, arguments.node = int(arguments.node), ""
     port = settings.port + arguments.number - 1
-    name = arguments.name or f"node-{arguments.number}"
-    drives = arguments.drives or map(str, node_drives(config(), arguments.number))
+    own_name = membership.node_name(config().home, arguments.number)
+    name = arguments.node or arguments.name or own_name
+    paths = node_drives(config(), arguments.number)
+    if registered := added_drives.read(config().home / "nodes" / name):
+        is_set_up = remembered_drives(config().home) or any(path.exists() for path in paths)
+        paths = paths if name == own_name and is_set_up else registered
+    drives = arguments.drives or map(str, paths)
     _become("storage_nodes.node", "--node", name, "--port", str(port), "--drives", *drives)
 
 
@@ -91,6 +100,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
     try:
         consume_flags(given)
+        membership.apply()
         reach_running_store()
         # Roles that become another program, or fork workers, hand the addresses on.
         default_environment("DATABASE_URL", config().database.url)
@@ -112,6 +122,7 @@ def _parser() -> argparse.ArgumentParser:
     for name, role in ROLES.items():
         one = roles.add_parser(name, help=role.__doc__)
         if name == "node":
+            one.add_argument("node", nargs="?", default="", help="short for --number or --name")
             one.add_argument("--number", type=int, default=1, help="node number on this host")
             one.add_argument("--name", help="node name in the cluster")
             one.add_argument("--drives", nargs="*", help="drive directories")

@@ -11,6 +11,7 @@ from core.config import apply_flags, config
 from core.errors import ConfigurationError
 from core.settings.flags import consume_flags, settings_parser
 from core.settings.sources import RawValue
+from objstore_site.hosts import membership
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
 
@@ -21,6 +22,7 @@ def main() -> int:
     arguments = _parser().parse_intermixed_args()
     try:
         consume_flags(sys.argv[1:])
+        membership.apply()
         _default_empty_hosts()
         # Loaded here, where a package that is not installed can be named in a sentence.
         runner = importlib.import_module("objstore_site.local.runner")

@@ -12,6 +12,7 @@ from django.core.management.base import CommandError
 from django.db import transaction
 
 from core.config import Config
+from objstore_site.hosts import membership
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
 from storage_nodes.cluster import default_policy, registration
 from storage_nodes.models import Drive
@@ -26,13 +27,15 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
 
     `paths`, if any, replace the remembered ones. A new store gets a default policy that fits.
     """
+    host = membership.read(config.home)
     layout = {1: list(paths)} if paths else _current_layout(config)
     for number, drives in layout.items():
-        if registration.is_elsewhere(f"node-{number}", drives):
+        name = membership.node_name(config.home, number)
+        if registration.is_elsewhere(name, drives):
             raise CommandError(
-                f"node-{number} is registered with other drives. Specify those drives or, if"
+                f"{name} is registered with other drives. Specify those drives or, if"
                 " it belongs to another home, use a separate database or add this node with"
-                " `objstore cluster register`."
+                " `objstore cluster join`."
             )
     if paths:
         _refuse_omitted_drives(paths, config)
@@ -40,9 +43,9 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     with transaction.atomic():
         is_new_store = not Drive.objects.exists()
         for number, drives in layout.items():
-            name = f"node-{number}"
+            name = membership.node_name(config.home, number)
             present += registration.register_node(
-                zone=registration.zone_of(name) or f"zone-{number}",
+                zone=host.zone if host else registration.zone_of(name) or f"zone-{number}",
                 name=name,
                 address=address.format(number=number, port=config.nodes.port + number - 1),
                 socket=(config.nodes.socket_dir / f"{name}.sock").absolute(),
@@ -60,14 +63,18 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
 def _current_layout(config: Config) -> dict[int, list[Path]]:
     if remembered := remembered_drives(config.home):
         # The empty mount point of a removed disk becomes a drive only when it is named again.
-        rows = Drive.objects.filter(node__name="node-1", state=Drive.State.REMOVED)
-        removed = {Path(drive.path) for drive in rows} - _paths_in_use()
+        rows = Drive.objects.filter(
+            node__name=membership.node_name(config.home), state=Drive.State.REMOVED
+        )
+        removed = {Path(drive.path) for drive in rows} - _paths_in_use(config)
         return {1: [path for path in remembered if path not in removed]}
     return {number: node_drives(config, number) for number in range(1, config.cluster.nodes + 1)}
 
 
-def _paths_in_use() -> set[Path]:
-    rows = Drive.objects.filter(node__name="node-1").exclude(state=Drive.State.REMOVED)
+def _paths_in_use(config: Config) -> set[Path]:
+    rows = Drive.objects.filter(node__name=membership.node_name(config.home)).exclude(
+        state=Drive.State.REMOVED
+    )
     return {Path(drive.path) for drive in rows}
 
 
@@ -83,7 +90,7 @@ def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
     # A drive is named by its old path or, at a new mount point, found by its identity.
     moved = Drive.objects.filter(uuid__in=list(_drive_ids(paths, config)))
     served = {*paths, *added_drives.of_home(config.home)}
-    if omitted := _paths_in_use() - served - {Path(drive.path) for drive in moved}:
+    if omitted := _paths_in_use(config) - served - {Path(drive.path) for drive in moved}:
         raise CommandError(
             f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or"
             " none; to remove one, run `objstore drive remove` first."

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import psutil
 
 from core.config import Config
+from objstore_site.hosts import membership
 from objstore_site.local.complaint import Complaint
 
 
@@ -18,6 +19,11 @@ def ports(config: Config) -> Iterator[tuple[str, str, int]]:
     yield "OBJSTORE_METRICS_PORT", config.metrics.host, config.metrics.port
     for number in range(config.cluster.nodes):
         yield "OBJSTORE_NODE_PORT", config.nodes.host, config.nodes.port + number
+    if host := membership.read(config.home):
+        if not config.database.url:
+            yield "DATABASE_URL", host.address, membership.POSTGRES_PORT
+        if not config.redis.url:
+            yield "REDIS_URL", host.address, membership.REDIS_PORT
 
 
 def refuse_taken_ports(config: Config) -> None:

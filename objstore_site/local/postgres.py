@@ -1,7 +1,7 @@
 """An embedded PostgreSQL in a directory of ours.
 
 Here: making the data directory, starting, adopting and stopping one postmaster that listens on a
-Unix socket and nowhere else. Not here: databases and migrations.
+Unix socket and, if `shared`, on the cluster's network. Not here: databases and migrations.
 
 Promise: the server is durable (fsync, full_page_writes and synchronous_commit stay on). It is
 stopped when its parent dies. A postmaster of the same data directory that survived is adopted,
@@ -19,12 +19,19 @@ from urllib.parse import quote
 
 import psutil
 import psycopg
+from psycopg import sql
 
+from objstore_site.hosts.membership import Membership
 from objstore_site.local import privileges, programs
 from objstore_site.local.home import LONGEST_SOCKET_DIRECTORY
 from objstore_site.local.waiting import wait_until
 
 USER = "objstore"
+_CLUSTER_HBA = f"""\
+local all all trust
+local replication all trust
+host objstore {USER} all scram-sha-256
+"""
 
 # For one machine shared with everything else; what matters is said beside each value.
 TUNING = {
@@ -67,11 +74,13 @@ class EmbeddedPostgres:
         *,
         log: Path | None = None,
         settings: dict[str, str] | None = None,
+        shared: Membership | None = None,
     ) -> None:
         assert len(str(sockets)) <= LONGEST_SOCKET_DIRECTORY, sockets
         self.data = data
         self.sockets = sockets
         self.log = log
+        self.shared = shared
         self.settings = {**TUNING, **(settings or {})}
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
 
@@ -96,6 +105,14 @@ class EmbeddedPostgres:
             return self._answers()
 
         wait_until(answers, what="PostgreSQL to start", timeout_s=timeout_s)
+        if self.shared is not None:
+            with psycopg.connect(self.url("postgres"), autocommit=True) as connection:
+                hashed = connection.pgconn.encrypt_password(
+                    self.shared.password.encode(), USER.encode(), b"scram-sha-256"
+                )
+                connection.execute(
+                    sql.SQL("ALTER ROLE CURRENT_USER PASSWORD {}").format(hashed.decode())
+                )
 
     def postmaster(self) -> psutil.Process | None:
         """The living postmaster of this data directory, whoever started it."""
@@ -155,6 +172,12 @@ class EmbeddedPostgres:
 
     def _launch(self, account: privileges.Account | None) -> subprocess.Popen[bytes]:
         options = {**self.settings, "unix_socket_directories": str(self.sockets)}
+        if self.shared is not None:
+            # initdb's own file trusts connections from loopback.
+            rules = self.data / "cluster_hba.conf"
+            rules.write_text(_CLUSTER_HBA)
+            rules.chmod(0o644)
+            options |= {"listen_addresses": self.shared.address, "hba_file": str(rules)}
         postgres = programs.postgresql(self._major()) / "postgres"
         command = [str(postgres), "-D", str(self.data)]
         for name, value in options.items():

@@ -11,6 +11,8 @@ from urllib.parse import quote
 import psutil
 import redis
 
+from core.io.files import replace_durably
+from objstore_site.hosts.membership import REDIS_PORT, Membership
 from objstore_site.local import privileges, programs
 from objstore_site.local.postgres import is_alive
 from objstore_site.local.waiting import wait_until
@@ -21,15 +23,20 @@ LONGEST_SOCKET_DIRECTORY = 107 - len("/redis.sock")
 class EmbeddedRedis:
     """One redis-server in one directory, without persistence."""
 
-    def __init__(self, directory: Path, *, log: Path | None = None) -> None:
+    def __init__(
+        self, directory: Path, *, log: Path | None = None, shared: Membership | None = None
+    ) -> None:
         assert len(str(directory)) <= LONGEST_SOCKET_DIRECTORY, directory
         self.directory = directory
         self.socket = directory / "redis.sock"
         self.log = log
+        self.shared = shared
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
 
     def url(self, database: int = 0) -> str:
         """Where it is."""
+        if self.shared is not None:
+            return self.shared.shared_redis_url
         return f"unix://{quote(str(self.socket))}?db={database}"
 
     def start(self, *, timeout_s: float = 60) -> None:
@@ -84,6 +91,12 @@ class EmbeddedRedis:
             "logfile": str(self.log) if self.log else "",
         }
         command = [str(programs.redis_server())]
+        if self.shared is not None:
+            # In a file, because every user can read a command line.
+            private = self.directory / "redis.conf"
+            replace_durably(private, f"requirepass {self.shared.password}\n")
+            command.append(str(private))
+            settings |= {"port": str(REDIS_PORT), "bind": self.shared.address}
         for name, value in settings.items():
             command += [f"--{name}", value]
         return subprocess.Popen(

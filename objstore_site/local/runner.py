@@ -20,6 +20,7 @@ from types import FrameType
 
 from core.config import Config
 from core.tls import server_context
+from objstore_site.hosts import membership
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint
@@ -95,7 +96,11 @@ class Runner:
         nodes = plan.nodes()
         # Nodes want the key and the drives that the first preparation makes; later they need not
         # wait, unless the drives may change.
-        nodes_wait = bool(self.drives) or not self.config.nodes.key_file.exists()
+        nodes_wait = (
+            bool(self.drives)
+            or membership.has_joined(home.path)
+            or not self.config.nodes.key_file.exists()
+        )
         if not nodes_wait:
             self._launch(nodes)
         self._prepare_database(plan.preparing(self.drives))
@@ -107,6 +112,9 @@ class Runner:
         terminal.step("gateway", "ready")
         self._launch(plan.background())
         terminal.step("background", "worker, beat, console and metrics started")
+        if membership.has_joined(home.path):
+            terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
+            return
         found = credentials.read(home.credentials)
         paths = remembered_drives(home.path)
         terminal.summary(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from core.config import Config
+from objstore_site.hosts import membership
 from objstore_site.local import programs
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres, create_database, is_alive
@@ -14,6 +15,8 @@ from objstore_site.running import Servers
 
 # Room for an operator's commands beside what the store opens.
 SPARE_CONNECTIONS = 30
+# The first host of a cluster has room for so many hosts of its own size.
+SHARED_BY_HOSTS = 6
 
 
 @dataclass
@@ -29,13 +32,17 @@ class LocalServers:
         """What this configuration asks for."""
         sockets = home.sockets()
         allowed = max(100, connections_needed(config) + SPARE_CONNECTIONS)
+        host = membership.read(home.path)
+        if host is not None:
+            allowed *= SHARED_BY_HOSTS
         postgres = EmbeddedPostgres(
             home.database,
             sockets / "postgresql",
             log=home.logs / "postgresql.log",
             settings={"max_connections": str(allowed)},
+            shared=host,
         )
-        redis = EmbeddedRedis(sockets / "redis", log=home.logs / "redis.log")
+        redis = EmbeddedRedis(sockets / "redis", log=home.logs / "redis.log", shared=host)
         return cls(
             postgres=None if config.database.url else postgres,
             redis=None if config.redis.url else redis,
@@ -82,4 +89,6 @@ class LocalServers:
         own = ["PostgreSQL"] * (self.postgres is not None) + ["Redis"] * (self.redis is not None)
         if not own:
             return "PostgreSQL and Redis as given by DATABASE_URL and REDIS_URL"
-        return " and ".join(own) + " embedded, on Unix sockets"
+        server = self.postgres or self.redis
+        place = server.shared.address if server and server.shared else "Unix sockets"
+        return " and ".join(own) + f" embedded, on {place}"

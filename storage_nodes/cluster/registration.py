@@ -26,7 +26,7 @@ from storage_nodes.models import Drive, Node, Zone
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.host import this_host
 from storage_nodes.node.identity import DriveRefused, Identity, format_drive, read_identity
-from storage_nodes.node.keyfile import load_or_create
+from storage_nodes.node.keyfile import NodeKey, load_or_create
 from storage_nodes.policy import DEFAULT_GROUP, group_name
 
 
@@ -70,7 +70,7 @@ def register_node(
             raise ConfigurationError(
                 f"{path} is not a directory. Mount the disk there, or create it."
             )
-    cluster = load_or_create(config().nodes.key_file).cluster
+    cluster = cluster_key().cluster
     identities = {
         path: _identity(path, cluster, may_format=str(path) not in known) for path in paths
     }
@@ -88,6 +88,19 @@ def register_node(
     return Registered(node=node.id, drives=rows, missing=missing)
 
 
+def cluster_key() -> NodeKey:
+    """This host's node key. It is created only for a new cluster, and must be the other nodes'."""
+    file = config().nodes.key_file
+    remedy = "Use `objstore cluster join`, or copy the keys directory from another host."
+    if not file.exists() and Node.objects.exists():
+        raise ConfigurationError(f"This cluster has nodes, but {file} is missing. {remedy}")
+    key = load_or_create(file)
+    known = set(Node.objects.exclude(key_fingerprint="").values_list("key_fingerprint", flat=True))
+    if known and key.fingerprint not in known:
+        raise ConfigurationError(f"{file} is not this cluster's node key. {remedy}")
+    return key
+
+
 def zone_of(name: str) -> str | None:
     """The zone a node has been put into; None where the node is not known."""
     return Node.objects.filter(name=name).values_list("zone__name", flat=True).first()
@@ -98,7 +111,7 @@ def is_elsewhere(name: str, drives: Sequence[Path]) -> bool:
     known = Drive.objects.filter(node__name=name).exclude(state=Drive.State.REMOVED)
     if not known.exists():
         return False
-    cluster = load_or_create(config().nodes.key_file).cluster
+    cluster = cluster_key().cluster
     found = [_identity(path.absolute(), cluster, may_format=False) for path in drives]
     places = Q(path__in=[str(path.absolute()) for path in drives])
     return not known.filter(places | Q(uuid__in=[one.drive for one in found if one])).exists()
@@ -168,6 +181,7 @@ def _node_row(zone: str, name: str, address: str, socket: Path | None) -> Node:
         "address": address,
         "socket": str(socket) if socket else None,
         "host": this_host(),
+        "key_fingerprint": cluster_key().fingerprint,
         # A node is used from its registration on; health corrects this within seconds.
         "state": Node.State.UP,
     }

@@ -10,13 +10,14 @@ import logging
 import os
 import signal
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from aiohttp import web
 
 from core.config import Config
 from core.errors import ConfigurationError
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from storage_nodes.node.http_door import HttpDoor
@@ -59,7 +60,9 @@ async def run(options: NodeOptions, config: Config) -> None:
         disk=Disk(skip_fsync=config.proof.skip_fsync),
     )
     http = HttpDoor(options.name, slots, key)
-    runner = web.AppRunner(http.application(), access_log=None, shutdown_timeout=_STOP_WITHIN_S)
+    app = http.application()
+    app.router.add_post("/invitations/{name}", partial(_invitation, options.state))
+    runner = web.AppRunner(app, access_log=None, shutdown_timeout=_STOP_WITHIN_S)
     await runner.setup()
     # The port first: of two daemons started by mistake, the second stops before it touches a drive
     # or the other's socket.
@@ -73,6 +76,12 @@ async def run(options: NodeOptions, config: Config) -> None:
     await runner.cleanup()
     slots.close()
     log.info("node stopped", extra={"node": options.name})
+
+
+async def _invitation(state: Path, request: web.Request) -> web.Response:
+    return web.Response(
+        text=await asyncio.to_thread(invitations.take, state, request.match_info["name"])
+    )
 
 
 async def _until(stop: asyncio.Event, http: HttpDoor) -> None:

@@ -29,6 +29,7 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
+from core.version import VERSION
 from storage_nodes.formats.channel import PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
@@ -121,7 +122,15 @@ class HttpDoor:
     async def _drives(self, request: web.Request) -> web.Response:
         self._check(request, "drives", self._node, None)
         drives = [slot.describe() for slot in self._slots.slots]
-        return _json({"node": self._node, "host": this_host(), "drives": drives})
+        return _json(
+            {
+                "node": self._node,
+                "host": this_host(),
+                "drives": drives,
+                "version": VERSION,
+                "time": clock.timestamp(),
+            }
+        )
 
     async def _attach(self, request: web.Request) -> web.Response:
         path = request.query["path"]

@@ -3,6 +3,7 @@
 Made once on the first host and copied to the others; nothing in the database can replace it.
 """
 
+import hmac
 import json
 import secrets
 from dataclasses import dataclass, field
@@ -19,6 +20,10 @@ class NodeKey:
 
     cluster: UUID
     secret: bytes = field(repr=False)
+
+    @property
+    def fingerprint(self) -> str:
+        return hmac.digest(self.secret, b"fingerprint" + self.cluster.bytes, "sha256").hex()[:16]
 
 
 def load(path: Path) -> NodeKey:

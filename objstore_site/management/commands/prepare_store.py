@@ -20,6 +20,7 @@ from django.db.migrations.executor import MigrationExecutor
 from core.config import Config, config
 from jobs import partitions
 from objstore_site import functions
+from objstore_site.hosts import membership
 from objstore_site.local import credentials
 from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
@@ -47,7 +48,7 @@ class Command(BaseCommand):
         parser.add_argument(
             "--nodes",
             action="store_true",
-            help="register this home's nodes and drives; on other hosts use `cluster register`",
+            help="register this home's nodes and drives; on other hosts use `cluster join`",
         )
         parser.add_argument(
             "--drives",
@@ -77,6 +78,8 @@ class Command(BaseCommand):
             home.durability.write_text(
                 describe_durability(policy(default_policy.current()), devices)
             )
+        if membership.has_joined(current.home):
+            return  # the first host keeps the first key and the admin's password
         known = credentials.read(home.credentials)
         access_key, secret_key = _first_key(current, known)
         password, hashed = _admin(current, known)

@@ -1,0 +1,178 @@
+"""Checks of this host's set-up. They change nothing, and each finding has its remedy."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import psutil
+from django.db import DatabaseError, connection
+from django.db.migrations.executor import MigrationExecutor
+
+from core import clock
+from core.config import Config
+from core.errors import CapabilityRefused, StoreError
+from core.version import VERSION
+from django_common import statements
+from objstore_site.processes import safety
+from storage_nodes.cluster.registration import cluster_key
+from storage_nodes.models import Drive, Node
+from storage_nodes.node import keyfile
+from storage_nodes.node.host import this_host
+from storage_nodes.stores.http import HttpNode
+from tenants.keyring import keyring
+
+MAX_SKEW_S = 2.0
+_SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."
+_COPY_KEYS = "Restore the keys directory from a backup or from another host."
+_LOCAL_FILE_SYSTEMS = ("ext4", "xfs", "btrfs", "zfs")
+
+
+@dataclass(frozen=True)
+class Finding:
+    problem: str
+    fix: str
+    level: str = "error"
+
+
+def examine(config: Config) -> dict[str, list[Finding]]:
+    """The findings of each check; none if it passed."""
+    results = {}
+    for name, (check, fix) in _CHECKS.items():
+        findings: list[Finding] = []
+        try:
+            findings.extend(check(config))
+        except StoreError as error:
+            findings.append(Finding(error.message, fix))
+        except OSError as error:
+            findings.append(Finding(str(error), fix))
+        except DatabaseError:
+            findings.append(Finding("This check needs the database.", "Fix that first.", "warning"))
+        results[name] = findings
+    return results
+
+
+def _database(config: Config) -> Iterator[Finding]:
+    safety.refuse_unsafe_database(config)
+    executor = MigrationExecutor(connection)
+    if executor.migration_plan(executor.loader.graph.leaf_nodes()):
+        yield Finding("The schema is older than this program.", "Run `objstore prepare_store`.")
+        return
+    needed = safety.connections_needed(config) * Node.objects.values("host").distinct().count()
+    if int(statements.one("SHOW max_connections")) < needed:
+        yield Finding(
+            f"Hosts like this one can open {needed} connections together.",
+            "Raise max_connections.",
+            "warning",
+        )
+
+
+def _redis(config: Config) -> Iterator[Finding]:
+    if config.redis.url:
+        safety.refuse_absent_redis(config)
+    else:
+        yield Finding("No Redis is known.", "Start the store, or set REDIS_URL.")
+
+
+def _keys(config: Config) -> Iterator[Finding]:
+    for file in (
+        config.crypto.master_key_file,
+        config.nodes.key_file,
+        config.console.secret_key_file,
+    ):
+        if file.stat().st_mode & 0o007:
+            yield Finding(f"{file} is open to all users.", "Run chmod 600 on it.", "warning")
+    keyring().verify()
+    cluster_key()
+
+
+def _clock(config: Config) -> Iterator[Finding]:
+    before = clock.timestamp()
+    yield from _skew("the database", before, statements.one("SELECT clock_timestamp()").timestamp())
+
+
+def _skew(other: str, before: float, theirs: float) -> Iterator[Finding]:
+    """`theirs` was read between `before` and now."""
+    if (apart := max(before - theirs, theirs - clock.timestamp())) > MAX_SKEW_S:
+        yield Finding(f"The clock of {other} is {apart:.0f} s from this host's.", _SYNC_CLOCKS)
+
+
+def _nodes(config: Config) -> Iterator[Finding]:
+    secret = keyfile.load(config.nodes.key_file).secret
+    nodes: dict[Node, list[Drive]] = {}
+    for drive in Drive.objects.exclude(state=Drive.State.REMOVED).select_related("node"):
+        nodes.setdefault(drive.node, []).append(drive)
+
+    async def ask_all() -> list[list[Finding]]:
+        return await asyncio.gather(*(_node(*pair, secret) for pair in nodes.items()))
+
+    for findings in asyncio.run(ask_all()):
+        yield from findings
+
+
+async def _node(node: Node, drives: list[Drive], secret: bytes) -> list[Finding]:
+    client, before = HttpNode(node.address, secret=secret, timeout_s=10), clock.timestamp()
+    try:
+        answer = await client.drives(node.name)
+    except CapabilityRefused as error:
+        return [Finding(f"{node.name}: {error.message}", f"Compare the node keys. {_SYNC_CLOCKS}")]
+    except StoreError as error:
+        return [
+            Finding(
+                f"{node.name}: {error.message}",
+                f"Start it, and allow {node.address} in the firewall.",
+            )
+        ]
+    finally:
+        await client.close()
+    findings = list(_skew(node.name, before, answer.get("time", before)))
+    if (version := answer.get("version", "an earlier release")) != VERSION:
+        findings.append(
+            Finding(
+                f"{node.name} runs {version}; this is {VERSION}.", "Finish the upgrade.", "warning"
+            )
+        )
+    serving = {line["uuid"] for line in answer["drives"] if line["state"] == "serving"}
+    return findings + [
+        Finding(
+            f"{node.name} does not serve {drive.path}.",
+            "Mount it; `objstore drive list` shows the reason.",
+        )
+        for drive in drives
+        if str(drive.uuid) not in serving
+    ]
+
+
+def _file_systems(config: Config) -> Iterator[Finding]:
+    kinds = {Path(mount.mountpoint): mount.fstype for mount in psutil.disk_partitions(all=True)}
+    counts: dict[Path, int] = {}
+    for drive in Drive.objects.filter(node__host=this_host()).exclude(state=Drive.State.REMOVED):
+        path = Path(os.path.realpath(drive.path))
+        mount = next((one for one in (path, *path.parents) if one in kinds), Path("/"))
+        counts[mount] = counts.get(mount, 0) + 1
+    for mount, count in counts.items():
+        if (kind := kinds.get(mount, "unknown")) not in _LOCAL_FILE_SYSTEMS:
+            yield Finding(
+                f"Drives on {mount} ({kind}) may not keep their data.",
+                "Use a local disk with XFS or ext4.",
+                "warning",
+            )
+        if count > 1:
+            yield Finding(
+                f"{count} drives share {mount} and fail together.",
+                "Give each drive a disk.",
+                "warning",
+            )
+
+
+_CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
+    "database": (_database, "Start the store, or correct DATABASE_URL or the setting named."),
+    "redis": (_redis, "Start Redis, or correct REDIS_URL."),
+    "keys": (_keys, _COPY_KEYS),
+    "clock": (_clock, _SYNC_CLOCKS),
+    "nodes": (_nodes, _COPY_KEYS),
+    "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
+}

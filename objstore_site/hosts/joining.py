@@ -1,0 +1,165 @@
+"""`cluster init`, `cluster token` and `cluster join`. See docs/formats/node-protocol.md."""
+
+from __future__ import annotations
+
+import hmac
+import json
+import re
+import secrets
+import socket
+from collections.abc import Sequence
+from ipaddress import IPv4Address
+from pathlib import Path
+
+import urllib3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from core.config import Config
+from core.errors import ConfigurationError
+from core.io.files import replace_durably
+from objstore_site.hosts import membership
+from objstore_site.hosts.membership import Membership
+from objstore_site.local.drives import remember_drives, validate_drives
+from objstore_site.local.home import Home
+from storage_nodes.node import invitations
+
+_TOKEN = re.compile(r"([0-9a-f]{64})@([0-9.]{7,15}):([0-9]{1,5})")
+_MAX_INVITATION_BYTES = 64 << 10
+# Each key seals one message.
+_NONCE = bytes(12)
+
+
+def init(config: Config, address: str, zone: str) -> Membership:
+    """Make this home, new or in use, the first host. It takes effect at the next start."""
+    known = membership.read(config.home)
+    if known and known.node:
+        raise ConfigurationError("This host has already joined a cluster.")
+    made = Membership(
+        address=_own_address(address),
+        zone=_zone(zone),
+        password=known.password if known else secrets.token_hex(24),
+        database_url=config.database.url if "DATABASE_URL" in config.explicit else "",
+        redis_url=config.redis.url if "REDIS_URL" in config.explicit else "",
+    )
+    Home(config.home).prepare()
+    membership.write(config.home, made)
+    return made
+
+
+def issue_token(config: Config, node_address: str | None) -> str:
+    """`node_address` is where the database says that this host's first node listens."""
+    host = membership.read(config.home)
+    if host is None or not node_address or not node_address.startswith(f"http://{host.address}:"):
+        raise ConfigurationError("Run `objstore cluster init` and restart the store first.")
+    secret = secrets.token_bytes(32)
+    invitation = {
+        "keys": {name: file.read_text() for name, file in _key_files(config).items()},
+        "database_url": host.shared_database_url,
+        "redis_url": host.shared_redis_url,
+    }
+    sealed = _cipher(secret).encrypt(_NONCE, json.dumps(invitation).encode(), None)
+    state = config.home / "nodes" / membership.node_name(config.home)
+    invitations.leave(state, _name(secret), sealed.hex())
+    return f"{secret.hex()}@{node_address.removeprefix('http://')}"
+
+
+def join(
+    config: Config, token: str, zone: str, drives: Sequence[str], address: str | None
+) -> Membership:
+    """Fetch the keys. Everything is checked before the token is spent, and no drive is touched."""
+    match = _TOKEN.fullmatch(token.strip())
+    if match is None or not 0 < int(match[3]) < 65536:
+        raise ConfigurationError("That is not a token. Get one with `objstore cluster token`.")
+    home, files, known = Home(config.home), _key_files(config), membership.read(config.home)
+    is_interrupted = known is not None and known.node and not files["node"].exists()
+    if not is_interrupted and (
+        known or any(one.exists() for one in (home.database, files["node"], files["master"]))
+    ):
+        raise ConfigurationError(f"{config.home} already belongs to a store. Use an empty --home.")
+    paths, zone = validate_drives(config.home, drives), _zone(zone)
+    for path in paths:
+        if not path.is_dir():
+            raise ConfigurationError(
+                f"{path} is not a directory. Mount the disk there, or create it."
+            )
+    address = _own_address(address or _address_towards(match[2], int(match[3])))
+    home.prepare()
+    invitation = json.loads(_fetch(bytes.fromhex(match[1]), f"{match[2]}:{match[3]}"))
+    label = re.sub(r"[^a-z0-9-]", "-", socket.gethostname().partition(".")[0].lower())[:16]
+    made = Membership(
+        address=address,
+        zone=zone,
+        node=known.node if known else f"{label}-{secrets.token_hex(3)}",
+        database_url=invitation["database_url"],
+        redis_url=invitation["redis_url"],
+    )
+    # First, so that an interrupted join cannot start as a cluster of its own.
+    membership.write(config.home, made)
+    remember_drives(config.home, paths)
+    for name, file in files.items():
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        replace_durably(file, invitation["keys"][name])
+    return made
+
+
+def _fetch(secret: bytes, node: str) -> bytes:
+    url = f"http://{node}/invitations/{_name(secret)}"
+    try:
+        with urllib3.request(
+            "POST", url, timeout=10, retries=False, preload_content=False
+        ) as answer:
+            if answer.status != 200:
+                raise ConfigurationError(
+                    "The token is unknown, used or expired. Get a new one with `objstore"
+                    " cluster token`."
+                )
+            return _cipher(secret).decrypt(
+                _NONCE, bytes.fromhex(answer.read(_MAX_INVITATION_BYTES).decode()), None
+            )
+    except urllib3.exceptions.HTTPError as error:
+        raise ConfigurationError(f"Cannot reach {node}; check the firewall. {error}") from None
+    except (InvalidTag, ValueError):
+        raise ConfigurationError(f"{node} is not the host that issued the token.") from None
+
+
+def _key_files(config: Config) -> dict[str, Path]:
+    """The node key is last: once it is written, a join is complete."""
+    return {
+        "master": config.crypto.master_key_file,
+        "console": config.console.secret_key_file,
+        "node": config.nodes.key_file,
+    }
+
+
+def _name(secret: bytes) -> str:
+    return hmac.digest(secret, b"name", "sha256").hex()
+
+
+def _cipher(secret: bytes) -> AESGCM:
+    return AESGCM(hmac.digest(secret, b"key", "sha256"))
+
+
+def _zone(text: str) -> str:
+    if not (0 < len(text.strip()) <= 64 and text.isprintable()):
+        raise ConfigurationError("A zone's name has 1 to 64 printable characters.")
+    return text.strip()
+
+
+def _own_address(text: str) -> str:
+    try:
+        address = IPv4Address(text.strip())
+        if address.is_unspecified or address.is_multicast:
+            raise ValueError(text)
+        with socket.socket() as probe:
+            probe.bind((str(address), 0))
+    except (ValueError, OSError):
+        raise ConfigurationError(f"{text} is not an IPv4 address of this host.") from None
+    return str(address)
+
+
+def _address_towards(host: str, port: int) -> str:
+    """Connecting a UDP socket only chooses a route; it sends nothing."""
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        probe.connect((host, port))
+        return str(probe.getsockname()[0])

@@ -1,0 +1,40 @@
+"""Sealed messages that a node hands out once, to the host that joins with their token."""
+
+import secrets
+from contextlib import suppress
+from pathlib import Path
+
+from core import clock
+from core.errors import CapabilityRefused
+from core.io.files import create_durably
+from core.names import is_hex
+
+LIFETIME_S = 1800
+FOLDER = "invitations"
+
+
+def leave(state: Path, name: str, sealed: str) -> None:
+    """Store one in a node's state directory, and delete those that have expired."""
+    folder = state / FOLDER
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for file in folder.iterdir():
+        with suppress(FileNotFoundError):
+            if _has_expired(file):
+                file.unlink()
+    create_durably(folder / name, sealed)
+
+
+def take(state: Path, name: str) -> str:
+    """Of concurrent callers, the one whose rename succeeds gets it."""
+    if is_hex(name, 64):
+        with suppress(FileNotFoundError):
+            file = (state / FOLDER / name).rename(state / FOLDER / secrets.token_hex(8))
+            sealed = "" if _has_expired(file) else file.read_text()
+            file.unlink()
+            if sealed:
+                return sealed
+    raise CapabilityRefused("The token is unknown, used or expired.")
+
+
+def _has_expired(file: Path) -> bool:
+    return clock.timestamp() - file.stat().st_mtime > LIFETIME_S
