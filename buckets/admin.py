@@ -1,4 +1,4 @@
-"""Buckets and their documents in Django admin. They are changed through the S3 API."""
+"""Buckets and their documents in Django admin. `dashboard.admin_site` adds the forms."""
 
 from __future__ import annotations
 

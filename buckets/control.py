@@ -77,7 +77,7 @@ def create(
                 BucketDocument(bucket=bucket, kind=kind, body=body)
                 for kind, body in documents.items()
             )
-            audit.record(actor, "bucket.create", name, **settings)
+            audit.record(actor, "bucket.create", name, tenant_id=bucket.tenant_id, **settings)
     except IntegrityError:
         asked = {"region": region, "object_lock": object_lock}
         asked |= {"storage_policy": storage_policy} if storage_policy else {}
@@ -97,7 +97,7 @@ def delete(bucket_id: UUID, *, actor: str = "") -> None:
         except IntegrityError:
             # A rule below (objects) found what the question above did not.
             raise BucketNotEmpty(bucket_name=bucket.name) from None
-        audit.record(actor, "bucket.delete", bucket.name)
+        audit.record(actor, "bucket.delete", bucket.name, tenant_id=bucket.tenant_id)
 
 
 def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
@@ -120,7 +120,9 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
         if bucket.versioning != status:
             bucket.versioning = status
             bucket.save(update_fields=["versioning"])
-            audit.record(actor, "bucket.versioning", bucket.name, status=status)
+            audit.record(
+                actor, "bucket.versioning", bucket.name, tenant_id=bucket.tenant_id, status=status
+            )
 
 
 def set_durability(
@@ -138,7 +140,7 @@ def set_durability(
         for name, value in changed.items():
             setattr(bucket, name, value)
         bucket.save(update_fields=list(changed))
-        audit.record(actor, "bucket.durability", bucket.name, **changed)
+        audit.record(actor, "bucket.durability", bucket.name, tenant_id=bucket.tenant_id, **changed)
 
 
 def configure(bucket_id: UUID, document: Document, *, actor: str = "") -> None:
@@ -153,7 +155,9 @@ def put_document(bucket_id: UUID, kind: str, body: str, *, actor: str = "") -> N
     assert kind in DOCUMENT_KINDS, kind
     with locked(bucket_id) as bucket:
         BucketDocument.objects.update_or_create(bucket=bucket, kind=kind, defaults={"body": body})
-        audit.record(actor, "bucket.document.put", bucket.name, kind=kind)
+        audit.record(
+            actor, "bucket.document.put", bucket.name, tenant_id=bucket.tenant_id, kind=kind
+        )
 
 
 def change_document(
@@ -175,7 +179,9 @@ def delete_document(bucket_id: UUID, kind: str, *, actor: str = "") -> None:
             bucket.legacy_acls = False
             bucket.save()
         if number or lifts_default:
-            audit.record(actor, "bucket.document.delete", bucket.name, kind=kind)
+            audit.record(
+                actor, "bucket.document.delete", bucket.name, tenant_id=bucket.tenant_id, kind=kind
+            )
 
 
 def get(name: str) -> BucketView:

@@ -6,6 +6,7 @@ somebody else's change saves nothing; what is saved has its entry in the audit t
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Any
 
 from django import forms
@@ -29,6 +30,9 @@ class _ChangedMeanwhileError(Exception):
 
 class StoreAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # one base for many models
     """Rows by their key, lists by their filters, changes by who saw what they change."""
+
+    # The dotted attribute that holds the id of a row's tenant, for the audit trail.
+    tenant_attribute = ""
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
         # PostgreSQL has no such text, and says so with an error.
@@ -93,6 +97,8 @@ class StoreAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # one base for ma
         return super().log_deletions(request, queryset)
 
     def _tell(self, request: HttpRequest, did: str, obj: Model, **detail: Any) -> None:
+        if self.tenant_attribute:
+            detail["tenant_id"] = attrgetter(self.tenant_attribute)(obj)
         trail.tell(actor(request), f"{self.opts.db_table}.{did}", str(obj), **detail)
 
 

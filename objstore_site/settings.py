@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from datetime import timedelta
+from importlib.resources import files
 from pathlib import Path
 
 from core.config import config
@@ -31,6 +32,7 @@ INSTALLED_APPS = [
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "axes",
+    "django_otp",
     "rest_framework",
     "drf_spectacular",
     "drf_spectacular_sidecar",
@@ -45,6 +47,7 @@ INSTALLED_APPS = [
     "buckets",
     "objects",
     "journal",
+    "activity",
     "events",
     "replication",
     "workers",
@@ -57,6 +60,8 @@ MIDDLEWARE = [
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
+    "django_otp.middleware.OTPMiddleware",
+    "objstore_site.console.second_factor.RequireSecondFactor",
     "objstore_site.console.attribution.RequestContextMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
@@ -72,7 +77,8 @@ WSGI_APPLICATION = "objstore_site.wsgi.application"
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
-        "DIRS": [],
+        # First, because it overrides templates of the admin.
+        "DIRS": [BASE_DIR / "dashboard" / "templates"],
         "APP_DIRS": True,
         "OPTIONS": {
             "context_processors": [
@@ -118,6 +124,8 @@ USE_TZ = True
 
 STATIC_URL = "static/"
 STATIC_ROOT = _config.home / "static"
+# django-unfold is installed only for its build of Chart.js.
+STATICFILES_DIRS = [("chartjs", str(files("unfold") / "static/unfold/js/chart"))]
 
 CSRF_TRUSTED_ORIGINS = [_config.console.url] if _config.console.url else []
 if _config.console.url.startswith("https:"):

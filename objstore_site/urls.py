@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from django.contrib import admin
 from django.contrib.staticfiles.views import serve as serve_static
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-admin.site.site_header = "objstore"
-admin.site.site_title = "objstore"
-admin.site.index_title = "Administration"
+from dashboard.admin_site.site import site
+
+site.site_header = "objstore"
+site.site_title = "objstore"
+site.index_title = "Administration"
 
 urlpatterns = [
     path("", RedirectView.as_view(url="/ui/")),
     path("ui/", include("dashboard.urls")),
-    path("admin/", admin.site.urls),
+    path("admin/", site.urls),
     path("", include("rest.urls")),
     # The admin's few style sheets; small enough not to deserve a server of their own.
     re_path(r"^static/(?P<path>.*)$", serve_static, {"insecure": True}),

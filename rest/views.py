@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import cached_property
 from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar
 from urllib.parse import unquote_to_bytes
+from uuid import UUID
 
 from django.http import HttpRequest
 from django.middleware.gzip import GZipMiddleware
@@ -80,6 +81,8 @@ class ApiView(APIView):
     reading_methods: ClassVar[tuple[str, ...]] = tuple(SAFE_METHODS)
     # PUT takes an object body through `rest.transfers.receive`.
     streams_body: ClassVar[bool] = False
+    # Whose request history this belongs to. An operator's belongs to no tenant.
+    tenant_id: UUID | None = None
 
     @classmethod
     def role_for(cls, method: str) -> str | None:
@@ -125,16 +128,21 @@ class ApiView(APIView):
         with acting_as(self.context):
             response = super().dispatch(request, *args, **kwargs)
         setattr(response, "request_context", self.context)  # noqa: B010
+        setattr(response, "tenant_id", self.tenant_id)  # noqa: B010
         response["X-Request-Id"] = self.context.request_id
         if isinstance(response, Response):
             response["Cache-Control"] = "no-store"
             return GZipMiddleware(lambda _: response.render())(request)
         return response
 
-    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
-        super().initial(request, *args, **kwargs)
+    def perform_authentication(self, request: Request) -> None:
         if request.auth is not None:
             self.context.principal = self.identity.actor
+            if not self.identity.is_operator:
+                self.tenant_id = self.identity.acting_user().tenant_id
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        super().initial(request, *args, **kwargs)
         try:
             unquote_to_bytes(request.META.get("QUERY_STRING", "").encode("latin-1")).decode()
         except UnicodeError:

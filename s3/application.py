@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable
 
 from core.config import Config
+from core.db.pools import MISC
 from core.observability import metrics
 from core.observability.logs import set_up
 from objects.store import Store
@@ -34,6 +35,7 @@ class Application:
         self._store: Store | None = None
         self._log: AccessLog | None = None
         self._counting: asyncio.Task[None] | None = None
+        self._recording: asyncio.Task[None] | None = None
         self._settings: Config | None = None
 
     def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
@@ -55,10 +57,15 @@ class Application:
         self._gateway = Gateway(settings, self._store, self._log)
         self._settings = settings
         self._counting = asyncio.create_task(_write_metrics(settings, self._gateway))
+        self._recording = asyncio.create_task(self._gateway.activity.run(self._save_activity))
         # What is here now stays: the collector need not look at it again for each request.
         gc.collect()
         gc.freeze()
         gc.set_threshold(50_000, 20, 50)
+
+    async def _save_activity(self, statement: str, batch: str) -> None:
+        assert self._store is not None
+        await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
 
     async def wait_until_broken(self) -> None:
         """Return when this worker should be replaced, after it has reported not ready."""
@@ -74,6 +81,8 @@ class Application:
         """Hand over what is open. Requests are over."""
         if self._counting is not None:
             self._counting.cancel()
+        if self._recording is not None:
+            self._recording.cancel()
         if self._gateway is not None:
             await self._gateway.close()
         if self._store is not None:

@@ -18,6 +18,7 @@ from http import HTTPStatus
 from time import monotonic
 from typing import Any
 
+from activity.recorder import Recorder
 from core import request_context
 from core.config import Config
 from core.errors import (
@@ -44,6 +45,7 @@ from s3.request.body import Incoming, Receive, Watch, drain
 from s3.request.framing import Framing
 from s3.wire import Call, Header, Level, Operation, Reply, Stream
 from s3.worker.access_log import AccessLog
+from s3.worker.failures import describe_failure
 from s3.worker.health import Readiness
 from s3.worker.write_health import WriteHealth
 
@@ -89,6 +91,7 @@ class Gateway:
         self._identity = Identity()
         self._envelope = Envelope(self._identity)
         self._log = access_log
+        self.activity = Recorder()
         self.readiness = Readiness(store, settings.redis.url)
         self._inflight_cap = settings.s3.inflight
         self._header_bytes = settings.limits.header_bytes
@@ -294,6 +297,10 @@ class Gateway:
             # The declared length is unknown only if the request failed before its handler.
             size = call.body.length or 0
             self.write_health.record(error, is_large=size >= self._large_from)
+        tenant_id = None if call.caller is None else call.caller.tenant_id
+        self.activity.count(tenant_id, status, duration_s, call.bytes_in, call.bytes_out)
+        if error is not None and status >= 400:
+            self.activity.add_failure(describe_failure(call, status, error))
         if self._log is not None:
             self._log.add(call, status, duration_s, error)
 

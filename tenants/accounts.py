@@ -57,7 +57,14 @@ def create_tenant(
             tenant=tenant, name=ROOT, is_root=True, policy=access.ALLOW_ALL
         )
         key = credentials.add_key(root, key_id=access_key, secret=secret_key)
-        audit.record(actor, "tenant.create", tenant.account_id, name=name, key=key.access_key)
+        audit.record(
+            actor,
+            "tenant.create",
+            tenant.account_id,
+            tenant_id=tenant.id,
+            name=name,
+            key=key.access_key,
+        )
         # Defaults the database filled in.
         tenant.refresh_from_db()
         root.refresh_from_db()
@@ -102,7 +109,7 @@ def suspend(name: str, actor: str = "", *, suspended: bool = True) -> TenantView
         tenant.suspended = suspended
         tenant.save(update_fields=["suspended"])
         action = "tenant.suspend" if suspended else "tenant.resume"
-        audit.record(actor, action, tenant.account_id)
+        audit.record(actor, action, tenant.account_id, tenant_id=tenant.id)
     return TenantView.of(tenant)
 
 
@@ -124,6 +131,7 @@ def create_user(
             actor,
             "user.create",
             f"{tenant.account_id}/{name}",
+            tenant_id=tenant.id,
             allow=list(allow),
             key=key.access_key,
         )

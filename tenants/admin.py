@@ -16,8 +16,16 @@ from django.http import HttpRequest
 from core.errors import StoreError
 from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from django_common.admin_lists import LongList
-from tenants import accounts, tokens
-from tenants.models import AccessKey, AccountUser, ApiToken, Audit, ConsoleAccount, Tenant
+from tenants import accounts, second_factor, tokens
+from tenants.models import (
+    AccessKey,
+    AccountUser,
+    ApiToken,
+    Audit,
+    ConsoleAccount,
+    SecondFactor,
+    Tenant,
+)
 from tenants.policy.parser import validate_user_policy
 
 
@@ -69,6 +77,7 @@ class TenantAdmin(KeptAdmin):
     """S3 accounts."""
 
     form = _TenantForm
+    tenant_attribute = "id"
 
     list_display = ("name", "account_id", "email", "suspended", "created")
     list_filter = ("suspended", "created")
@@ -92,6 +101,7 @@ class AccountUserAdmin(KeptAdmin):
     """Users of tenants and what they may do."""
 
     form = _UserForm
+    tenant_attribute = "tenant_id"
     formfield_overrides = {JSONField: {"decoder": _Strict}}
 
     list_display = ("name", "tenant", "is_root", "suspended", "created")
@@ -106,6 +116,7 @@ class AccountUserAdmin(KeptAdmin):
 class AccessKeyAdmin(KeptAdmin):
     """Access keys, never their secrets."""
 
+    tenant_attribute = "user.tenant_id"
     list_display = ("id", "user", "enabled", "expires_at", "created")
     list_filter = ("enabled", "created")
     list_select_related = ("user__tenant",)
@@ -154,3 +165,22 @@ class ConsoleAccountAdmin(ReadOnlyAdmin):
     list_select_related = ("login", "user__tenant")
     search_fields = ("login__username", "user__name", "user__tenant__name")
     ordering = ("login__username",)
+
+
+@admin.register(SecondFactor)
+class SecondFactorAdmin(ReadOnlyAdmin):
+    """Who uses two-factor authentication."""
+
+    list_display = fields = ("user", "name")
+    search_fields = ("user__username",)
+    actions = ("reset",)
+
+    def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Deleting a console user needs this too."""
+        return request.user.is_superuser
+
+    @admin.action(description="Reset", permissions=["delete"])
+    def reset(self, request: HttpRequest, chosen: QuerySet[SecondFactor]) -> None:
+        for device in chosen:
+            second_factor.disable(device.user, actor(request))
+        self.message_user(request, "These users can now log in with their password alone.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from uuid import UUID
 
 from django.dispatch import receiver
 
@@ -10,9 +11,16 @@ from django_common import trail
 from tenants.models import Audit
 
 
-def record(actor: str, action: str, subject: str, **detail: Any) -> None:
-    """Note who did what to whom; commits, or vanishes, with what was done."""
-    Audit.objects.create(actor=actor, action=action, subject=subject, detail=detail)
+def record(
+    actor: str, action: str, subject: str, *, tenant_id: UUID | None = None, **detail: Any
+) -> None:
+    """Note who did what to whom; commits, or vanishes, with what was done.
+
+    The admins of `tenant_id` can read the entry.
+    """
+    Audit.objects.create(
+        actor=actor, action=action, subject=subject, detail=detail, tenant_id=tenant_id
+    )
 
 
 @receiver(trail.done)

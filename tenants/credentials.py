@@ -61,7 +61,9 @@ def issue_key(user: AccountUser, actor: str = "", *, expires_at: datetime | None
     """Give `user` one more key."""
     with transaction.atomic():
         issued = add_key(user, expires_at=expires_at)
-        audit.record(actor, "key.create", issued.access_key, user=str(user))
+        audit.record(
+            actor, "key.create", issued.access_key, tenant_id=user.tenant_id, user=str(user)
+        )
     return issued
 
 
@@ -73,13 +75,15 @@ def ensure(
         key = AccessKey.objects.filter(pk=key_id, user=user).first()
         if key is None:
             issued = add_key(user, key_id=key_id, secret=secret)
-            audit.record(actor, "key.create", issued.access_key, user=str(user))
+            audit.record(
+                actor, "key.create", issued.access_key, tenant_id=user.tenant_id, user=str(user)
+            )
             return issued
         kept = keyring().open(bytes(key.secret), key.id)
         if secret and secret != kept:
             key.secret = _sealed(secret, key.id)
             key.save(update_fields=["secret"])
-            audit.record(actor, "key.replace_secret", key.id)
+            audit.record(actor, "key.replace_secret", key.id, tenant_id=user.tenant_id)
     return Issued(
         access_key=key.id,
         secret_key=secret or kept,
@@ -120,7 +124,14 @@ def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) ->
         else:
             old.enabled = False
         old.save(update_fields=["enabled", "expires_at"])
-        audit.record(actor, ROTATE, key_id, successor=issued.access_key, keep_s=keep_s)
+        audit.record(
+            actor,
+            ROTATE,
+            key_id,
+            tenant_id=old.user.tenant_id,
+            successor=issued.access_key,
+            keep_s=keep_s,
+        )
     return issued
 
 
@@ -130,7 +141,9 @@ def enable(key_id: str, actor: str = "", *, enabled: bool = True) -> KeyView:
         key = find_key(key_id)
         key.enabled = enabled
         key.save(update_fields=["enabled"])
-        audit.record(actor, "key.enable" if enabled else "key.disable", key_id)
+        audit.record(
+            actor, "key.enable" if enabled else "key.disable", key_id, tenant_id=key.user.tenant_id
+        )
     return KeyView.of(key)
 
 
@@ -142,8 +155,9 @@ def disable(key_id: str, actor: str = "") -> KeyView:
 def delete(key_id: str, actor: str = "") -> None:
     """Forget a key and its secret."""
     with transaction.atomic():
-        find_key(key_id).delete()
-        audit.record(actor, "key.delete", key_id)
+        key = find_key(key_id)
+        key.delete()
+        audit.record(actor, "key.delete", key_id, tenant_id=key.user.tenant_id)
 
 
 def find_key(key_id: str) -> AccessKey:

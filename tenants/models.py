@@ -9,6 +9,7 @@ makes it: triggers do both (sql/tenants.sql).
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
+from django_otp.models import Device
 
 from core.names import new_id
 
@@ -157,6 +158,18 @@ class ConsoleAccount(models.Model):
         return f"{self.login} as {self.user}"
 
 
+class SecondFactor(Device):
+    """A console user's authenticator app; `tenants.second_factor` checks its codes."""
+
+    user = models.OneToOneField("auth.User", on_delete=models.CASCADE)
+    secret = models.BinaryField(editable=False)
+    recovery_digests = models.JSONField(editable=False)
+    last_step = models.BigIntegerField(default=-1, help_text="Codes up to this one are used up.")
+
+    class Meta:
+        db_table = "second_factor"
+
+
 class Audit(models.Model):
     """One management action: who did what to whom."""
 
@@ -166,6 +179,8 @@ class Audit(models.Model):
     action = models.TextField()
     subject = models.TextField()
     detail = models.JSONField(default=dict)
+    # Not a foreign key: entries outlive their tenant.
+    tenant_id = models.UUIDField(null=True, blank=True, help_text="Empty: for operators only.")
 
     class Meta:
         db_table = "audit"
@@ -174,6 +189,11 @@ class Audit(models.Model):
         indexes = [
             models.Index(fields=["at"], name="audit_at"),
             models.Index(fields=["subject", "at"], name="audit_subject"),
+            models.Index(
+                fields=["tenant_id", "id"],
+                name="audit_tenant",
+                condition=Q(tenant_id__isnull=False),
+            ),
         ]
 
     def __str__(self) -> str:

@@ -12,7 +12,7 @@ from django.db.models import QuerySet
 from core.config import config
 from core.errors import AccessDenied, AccountProblem, NoSuchEntity
 from tenants import accounts
-from tenants.models import AccessKey, AccountUser, ApiToken, ConsoleAccount, Role, Tenant
+from tenants.models import AccessKey, AccountUser, ApiToken, Audit, ConsoleAccount, Role, Tenant
 from tenants.principal import console_credential, token_credential
 
 _ASCENDING: Sequence[str] = (Role.TENANT_USER, Role.TENANT_ADMIN, Role.OPERATOR)
@@ -123,6 +123,12 @@ class Identity:
             # These can enter the Django admin, whatever their role says.
             found = found.filter(login__is_superuser=False, login__is_staff=False)
         return found.filter(user__in=self.users(), role__in=self.roles)
+
+    def audit_entries(self) -> QuerySet[Audit]:
+        self.require(Role.TENANT_ADMIN, change=False)
+        if self.is_operator:
+            return Audit.objects.all()
+        return Audit.objects.filter(tenant_id=self.acting_user().tenant_id)
 
     def find_user(self, tenant: str | None, name: str | None) -> AccountUser:
         """A user that it can see; by default the one it acts as."""

@@ -49,7 +49,9 @@ def issue(
         token = ApiToken.objects.create(
             user=user, digest=_digest(secret), expires_at=expires_at, **grant
         )
-        audit.record(actor, "token.create", str(token.id), user=str(user), **grant)
+        audit.record(
+            actor, "token.create", str(token.id), tenant_id=user.tenant_id, user=str(user), **grant
+        )
     return token, secret
 
 
@@ -71,7 +73,9 @@ def is_valid(token: ApiToken) -> bool:
 def revoke(token: ApiToken, actor: str = "") -> None:
     """Refuse the token from now on, also at the commit of a request in progress."""
     if ApiToken.objects.filter(pk=token.pk, revoked=False).update(revoked=True):
-        audit.record(actor, "token.revoke", str(token.id), name=token.name)
+        audit.record(
+            actor, "token.revoke", str(token.id), tenant_id=token.user.tenant_id, name=token.name
+        )
     token.revoked = True
 
 

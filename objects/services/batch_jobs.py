@@ -9,6 +9,7 @@ from uuid import UUID
 
 from django.db import transaction
 
+from buckets.models import Bucket
 from core import request_context
 from core.errors import AccessDenied, InternalError, LimitExceeded, NoSuchEntity, StoreError
 from core.names import new_id
@@ -76,7 +77,8 @@ def start(
             "before_seq": statements.rows("SELECT nextval('version_seq')")[0][0],
         }
         enqueue(BATCH, subject, detail=detail)
-        trail.tell(principal, "batch.start", work.bucket, work=described)
+        owner = Bucket.objects.filter(name=work.bucket).values_list("tenant", flat=True).first()
+        trail.tell(principal, "batch.start", work.bucket, tenant_id=owner, work=described)
         return _status(own.get(key=subject))
 
 

@@ -124,7 +124,9 @@ def pin(tenant: Tenant, group: str | None, *, actor: str) -> None:
     """Write the tenant's new data to one drive group, whatever its policies say. None unpins."""
     tenant.drive_group = "" if group is None else groups.existing(group)
     tenant.save(update_fields=["drive_group"])
-    audit.record(actor, "tenant.pin", tenant.name, drive_group=tenant.drive_group)
+    audit.record(
+        actor, "tenant.pin", tenant.name, tenant_id=tenant.id, drive_group=tenant.drive_group
+    )
 
 
 @transaction.atomic
@@ -135,7 +137,7 @@ def reencode(bucket_name: str, storage_policy: str | None = None, *, actor: str)
     if storage_policy:
         buckets.set_durability(bucket.id, storage_policy=storage_policy, actor=actor)
     enqueue(REENCODE, bucket.name)
-    audit.record(actor, "bucket.reencode", bucket.name)
+    audit.record(actor, "bucket.reencode", bucket.name, tenant_id=bucket.tenant_id)
     return Job.objects.get(family=REENCODE.name, key=bucket.name)
 
 

@@ -24,6 +24,7 @@ from core.observability import metrics
 from core.request_context import RequestContext, acting_as
 from objects import blocking
 from objstore_site.console.exchange import SEND_BYTES, Exchange, Message, Receive, Send
+from objstore_site.console.history import RestHistory
 from rest import problems
 from rest.transfers import Download, PendingUpload
 
@@ -45,12 +46,14 @@ class Console:
         self._timeout_s = config.s3.idle_timeout_s
         self._threads = ThreadPoolExecutor(config.console.threads, "console")
         self._watchdog = StallWatchdog(config.s3.stall_timeout_s)
+        self.history = RestHistory()
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         began = monotonic()
         exchange = Exchange(scope, receive, send, self._timeout_s)
         response = await self._respond(scope, exchange)
         context: RequestContext | None = getattr(response, "request_context", None)
+        tenant_id = getattr(response, "tenant_id", None)
         try:
             if context and isinstance(response, PendingUpload):
                 with acting_as(context):
@@ -63,6 +66,7 @@ class Console:
             if context:
                 metrics.rest_requests.add((context.operation, str(response.status_code)))
                 metrics.rest_duration.observe(monotonic() - began, (context.operation,))
+                self.history.add(scope, response, context, tenant_id, monotonic() - began)
 
     def close(self) -> None:
         self._threads.shutdown(cancel_futures=True)

@@ -8,6 +8,7 @@ import os
 import signal
 import socket
 import sys
+from collections.abc import Coroutine
 from importlib import import_module
 
 import uvicorn
@@ -86,7 +87,7 @@ def serve_console(config: Config) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, server.handle_exit)
     try:
-        bridge.run(_serve(server, sockets, config))
+        bridge.run(_serve(server, sockets, config, application.history.run()))
     finally:
         application.close()
 
@@ -101,7 +102,13 @@ def _listen(host: str, port: int) -> list[socket.socket]:
         raise ConfigurationError(f"cannot listen on {host}:{port}: {error}") from error
 
 
-async def _serve(server: uvicorn.Server, sockets: list[socket.socket], config: Config) -> None:
+async def _serve(
+    server: uvicorn.Server,
+    sockets: list[socket.socket],
+    config: Config,
+    record_history: Coroutine[None, None, None],
+) -> None:
+    recording = asyncio.create_task(record_history)
     serving = asyncio.create_task(server.serve(sockets))
     while not serving.done():
         await asyncio.wait([serving], timeout=config.metrics.write_every_s)
@@ -109,4 +116,5 @@ async def _serve(server: uvicorn.Server, sockets: list[socket.socket], config: C
             metrics.write(config.home / "run" / "metrics", "console")
         except OSError as error:
             log.warning("metrics cannot be written", extra={"why": str(error)})
+    recording.cancel()
     serving.result()

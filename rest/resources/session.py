@@ -16,12 +16,20 @@ from rest.authentication import ConsoleAuthentication
 from rest.router import route
 from rest.serializers import Shape, Text
 from rest.views import ApiView
+from tenants import second_factor
 from tenants.roles import Identity
+
+
+class SecondFactorRequired(AuthenticationFailed):
+    """The password was right, and the code was not."""
 
 
 class LoginSerializer(Shape):
     username = serializers.CharField(max_length=150)
     password = Text(max_length=1024)
+    code = serializers.CharField(
+        max_length=64, default="", allow_blank=True, help_text="A TOTP or recovery code, if set up."
+    )
 
 
 class SessionSerializer(Shape):
@@ -47,12 +55,17 @@ class SessionView(ApiView):
     @extend_schema(request=LoginSerializer, responses=SessionSerializer)
     def post(self, request: Request) -> Response:
         """Log in. This replaces the CSRF token."""
-        login = auth.authenticate(self.original, **self.body(LoginSerializer))
+        given = self.body(LoginSerializer)
+        code = given.pop("code")
+        login = auth.authenticate(self.original, **given)
+        verified = login is not None and second_factor.verify(self.original, login, code)
         # Taking the flag keeps the middleware of django-axes from answering with plain text.
         if vars(self.original).pop("axes_locked_out", False):
             raise Throttled(detail="Too many failed log-ins. Try again later.")
         if login is None:
             raise AuthenticationFailed("The user name or the password is wrong.")
+        if not verified:
+            raise SecondFactorRequired(second_factor.CODE_REFUSED)
         self.context.principal = Identity.of_login(login).actor
         auth.login(self.original, login)
         return self.get(request)

@@ -41,7 +41,14 @@ def create(
             login.save()
         except IntegrityError:
             raise EntityAlreadyExists("This user name is taken.", field="username") from None
-        audit.record(by.actor, "console_account.create", str(login), user=str(linked), role=role)
+        audit.record(
+            by.actor,
+            "console_account.create",
+            str(login),
+            tenant_id=linked.tenant_id,
+            user=str(linked),
+            role=role,
+        )
         return ConsoleAccount.objects.create(login=login, user=linked, role=role)
 
 
@@ -59,11 +66,19 @@ def update(
     with transaction.atomic():
         if password is not None:
             login.save(update_fields=["password"])
-            audit.record(by.actor, "console_account.password", str(login))
+            audit.record(
+                by.actor, "console_account.password", str(login), tenant_id=account.user.tenant_id
+            )
         if role is not None:
             account.role = role
             account.save(update_fields=["role"])
-            audit.record(by.actor, "console_account.change", str(login), role=role)
+            audit.record(
+                by.actor,
+                "console_account.change",
+                str(login),
+                tenant_id=account.user.tenant_id,
+                role=role,
+            )
     return account
 
 
@@ -74,7 +89,7 @@ def delete(by: Identity, account_id: UUID) -> None:
     account = by.console_accounts().get(pk=account_id)
     login = account.login
     (account if login.is_staff or login.is_superuser else login).delete()
-    audit.record(by.actor, "console_account.delete", str(login))
+    audit.record(by.actor, "console_account.delete", str(login), tenant_id=account.user.tenant_id)
 
 
 def _require_grantable(by: Identity, role: str) -> None:

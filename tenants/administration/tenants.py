@@ -40,7 +40,9 @@ def update(by: Identity, name: str, **changes: Any) -> Tenant:
         accounts.check_email(changes["email"])
     try:
         if Tenant.objects.filter(pk=tenant.pk).update(**changes):
-            audit.record(by.actor, "tenant.change", tenant.account_id, **changes)
+            audit.record(
+                by.actor, "tenant.change", tenant.account_id, tenant_id=tenant.id, **changes
+            )
     except IntegrityError:
         raise EntityAlreadyExists("Another tenant uses this address.", field="email") from None
     tenant.refresh_from_db()

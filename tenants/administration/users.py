@@ -31,7 +31,7 @@ def create(by: Identity, tenant: str | None, name: str, policy: Any) -> AccountU
         user = AccountUser.objects.create(tenant=owner, name=name, policy=policy)
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already a user {name!r}.", field="name") from None
-    audit.record(by.actor, "user.create", _subject(user), policy=policy)
+    audit.record(by.actor, "user.create", _subject(user), tenant_id=user.tenant_id, policy=policy)
     return user
 
 
@@ -43,7 +43,7 @@ def update(by: Identity, user_id: UUID, **changes: Any) -> AccountUser:
     if "policy" in changes:
         _check_policy(changes["policy"])
     if AccountUser.objects.filter(pk=user.pk).update(**changes):
-        audit.record(by.actor, "user.change", _subject(user), **changes)
+        audit.record(by.actor, "user.change", _subject(user), tenant_id=user.tenant_id, **changes)
     user.refresh_from_db()
     return user
 
@@ -55,7 +55,7 @@ def delete(by: Identity, user_id: UUID) -> None:
     for account in user.console_accounts.all():
         logins.delete(by, account.pk)
     user.delete()
-    audit.record(by.actor, "user.delete", _subject(user))
+    audit.record(by.actor, "user.delete", _subject(user), tenant_id=user.tenant_id)
 
 
 def _changeable(by: Identity, user_id: UUID) -> AccountUser:

@@ -21,6 +21,7 @@ FLOORS = [
     ["journal"],
     ["replication"],
     ["events"],
+    ["activity"],
     ["s3", "rest", "workers"],
     ["dashboard"],
     ["objstore_site"],

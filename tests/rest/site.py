@@ -9,6 +9,7 @@ from django.test import Client
 
 from buckets import control
 from core.config import config
+from core.db.pools import MISC
 from core.io import bridge
 from core.names import random_hex
 from core.signing.sigv4_client import Signer
@@ -71,7 +72,13 @@ class Api:
 class Site:
     def __init__(self, store):
         self.store = store
-        self._gateway = RawClient(Gateway(config(), store))
+        gateway = Gateway(config(), store)
+        self._gateway, self._activity = RawClient(gateway), gateway.activity
+
+    def flush_activity(self):
+        bridge.run(
+            self._activity.flush(lambda sql, batch: self.store.lanes.fetch(MISC, sql, (batch,)))
+        )
 
     def new_tenant(self, role="tenant_admin"):
         name = accounts.create_tenant(f"tenant-{random_hex(12)}").tenant.name

@@ -1,9 +1,12 @@
 """One registry line journals a table, whatever columns it has or gains."""
 
+from base64 import b32decode
+
 import psycopg
 import pytest
 from django.contrib.auth.models import Group, Permission, User
 from django.db import connection
+from django_otp.oath import totp
 
 from django_common import statements
 from jobs.models import Change
@@ -11,6 +14,7 @@ from journal import queries, registry, schema, triggers
 from journal.rebuild import tables
 from objstore_site import functions
 from storage_nodes.cluster import default_policy
+from tenants import second_factor
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
@@ -105,3 +109,18 @@ def test_the_admin_hides_journaled_password_hashes(operator):
     page = operator.get(f"/admin/jobs/change/{Change.objects.first().pk}/change/").text
     assert "auditor" in page
     assert "the-hash" not in page
+
+
+def test_a_second_factor_survives_and_used_codes_stay_used(source):
+    user = User.objects.create(username="careful")
+    sealed = second_factor.new_key(user)
+    key = b32decode(second_factor.setup_key(user, sealed))
+    device, codes = second_factor.enable(user, sealed, f"{totp(key):06}", "test")
+    assert second_factor.verify(None, user, codes[0])
+    copy_changes()
+
+    source.rebuild()
+
+    with session.pointed_at(source.target):
+        assert second_factor.verify(None, user, f"{totp(key, drift=1):06}")
+        assert user.otp_device.recovery_digests == device.recovery_digests[1:]

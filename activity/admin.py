@@ -1,0 +1,24 @@
+"""The activity history in the admin."""
+
+from django.contrib import admin
+
+from activity.models import CapacitySample, FailedRequest, TrafficSample
+from django_common.admin_base import ReadOnlyAdmin
+
+
+@admin.register(FailedRequest)
+class FailedRequestAdmin(ReadOnlyAdmin):
+    list_display = ("at", "operation", "resource", "status", "code", "principal", "count")
+    search_fields = ("=request_id", "resource", "code", "principal")
+
+
+@admin.register(TrafficSample)
+class TrafficSampleAdmin(ReadOnlyAdmin):
+    list_display = ("at", "step_s", "tenant_id", "bytes_in", "bytes_out", "server_errors")
+    search_fields = ("=tenant_id",)
+
+
+@admin.register(CapacitySample)
+class CapacitySampleAdmin(ReadOnlyAdmin):
+    list_display = ("at", "used_bytes", "size_bytes")
+    search_fields = ("^at",)

@@ -1,0 +1,63 @@
+"""The history's tables. They have no foreign keys, so recording never waits for a tenant's row."""
+
+from django.contrib.postgres.fields import ArrayField
+from django.db import models
+
+
+class TrafficSample(models.Model):
+    """The requests that ended within `step_s` seconds from `at`, summed over all processes."""
+
+    tenant_id = models.UUIDField(help_text="All zeros for the whole store.")
+    step_s = models.IntegerField()
+    at = models.DateTimeField()
+    client_errors = models.BigIntegerField()
+    server_errors = models.BigIntegerField()
+    bytes_in = models.BigIntegerField()
+    bytes_out = models.BigIntegerField()
+    latencies = ArrayField(models.BigIntegerField(), help_text="Requests in each histogram bucket.")
+
+    class Meta:
+        db_table = "traffic_sample"
+        constraints = [
+            models.UniqueConstraint(fields=["tenant_id", "step_s", "at"], name="traffic_sample_key")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.step_s} s from {self.at}"
+
+
+class FailedRequest(models.Model):
+    """The first of `count` similar failures within a few seconds."""
+
+    tenant_id = models.UUIDField(help_text="All zeros if it concerns no tenant.")
+    at = models.DateTimeField()
+    count = models.IntegerField()
+    operation = models.TextField()
+    resource = models.TextField()
+    status = models.IntegerField()
+    code = models.TextField()
+    reason = models.TextField()
+    principal = models.TextField()
+    address = models.TextField()
+    request_id = models.TextField()
+
+    class Meta:
+        db_table = "failed_request"
+        indexes = [models.Index(fields=["tenant_id", "id"], name="failed_request_tenant")]
+
+    def __str__(self) -> str:
+        return self.request_id
+
+
+class CapacitySample(models.Model):
+    """The raw capacity of all disks, at most once an hour."""
+
+    at = models.DateTimeField(unique=True)
+    size_bytes = models.BigIntegerField()
+    used_bytes = models.BigIntegerField()
+
+    class Meta:
+        db_table = "capacity_sample"
+
+    def __str__(self) -> str:
+        return str(self.at)

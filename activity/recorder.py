@@ -1,0 +1,137 @@
+"""Counts one process's requests in memory, and writes them in one statement every few seconds.
+
+An idle process writes nothing. A batch that cannot be written is dropped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from bisect import bisect_left
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable
+from dataclasses import asdict, dataclass, field
+from datetime import datetime
+from uuid import UUID
+
+import orjson
+
+from core import clock
+
+log = logging.getLogger(__name__)
+
+WHOLE_STORE = UUID(int=0)
+# Upper bounds from 0.5 ms to 131 s; one more bucket takes the rest. Stored rows depend on them.
+LATENCY_BOUNDS_S = tuple(0.0005 * 2 ** (half / 2) for half in range(37))
+STEPS_S = (60, 900, 21600)
+KEPT_STEPS = 120
+# For each tenant.
+KEPT_FAILURES = 500
+FAILURES_PER_BATCH = 50
+FLUSH_EVERY_S = 5.0
+_MAX_TEXT_LENGTH = 300
+
+# Runs a statement that has one parameter.
+Execute = Callable[[str, str], Awaitable[object]]
+
+
+@dataclass(slots=True, kw_only=True)
+class Failure:
+    """Holds no query string, header or body, because those can carry credentials."""
+
+    tenant_id: UUID | None
+    bucket: str | None = None
+    operation: str
+    resource: str
+    status: int
+    code: str
+    reason: str
+    principal: str
+    address: str
+    request_id: str
+    at: datetime = field(default_factory=clock.now)
+    count: int = 1
+
+
+@dataclass(slots=True)
+class _Traffic:
+    client_errors: int = 0
+    server_errors: int = 0
+    bytes_in: int = 0
+    bytes_out: int = 0
+    latencies: list[int] = field(default_factory=lambda: [0] * (len(LATENCY_BOUNDS_S) + 1))
+
+    def add(self, other: _Traffic) -> None:
+        self.client_errors += other.client_errors
+        self.server_errors += other.server_errors
+        self.bytes_in += other.bytes_in
+        self.bytes_out += other.bytes_out
+        self.latencies = [a + b for a, b in zip(self.latencies, other.latencies, strict=True)]
+
+
+class Recorder:
+    """To be used from one event loop."""
+
+    def __init__(self) -> None:
+        self._traffic: dict[UUID | None, _Traffic] = defaultdict(_Traffic)
+        self._failures: dict[tuple[object, ...], Failure] = {}
+        self._failures_by_tenant: Counter[UUID | None] = Counter()
+
+    def count(
+        self, tenant_id: UUID | None, status: int, duration_s: float, bytes_in: int, bytes_out: int
+    ) -> None:
+        traffic = self._traffic[tenant_id]
+        traffic.latencies[bisect_left(LATENCY_BOUNDS_S, duration_s)] += 1
+        traffic.bytes_in += bytes_in
+        traffic.bytes_out += bytes_out
+        if status >= 500:
+            traffic.server_errors += 1
+        elif status >= 400:
+            traffic.client_errors += 1
+
+    def add_failure(self, failure: Failure) -> None:
+        """Describe a request that was also counted. Similar ones share an entry."""
+        tenant_id = failure.tenant_id
+        kind = (tenant_id, failure.principal, failure.bucket, failure.operation, failure.code)
+        if kind in self._failures:
+            self._failures[kind].count += 1
+        elif self._failures_by_tenant[tenant_id] < FAILURES_PER_BATCH:
+            self._failures_by_tenant[tenant_id] += 1
+            self._failures[kind] = failure
+
+    async def run(self, execute: Execute) -> None:
+        """Flush periodically until cancelled."""
+        while True:
+            await asyncio.sleep(FLUSH_EVERY_S)
+            try:
+                await self.flush(execute)
+            except Exception as error:
+                log.warning("Request history was not saved: %s", error)
+
+    async def flush(self, execute: Execute) -> None:
+        if not self._traffic:
+            return
+        traffic, self._traffic = self._traffic, defaultdict(_Traffic)
+        failures, self._failures = self._failures, {}
+        self._failures_by_tenant.clear()
+        total = traffic.pop(None, _Traffic())
+        for counted in traffic.values():
+            total.add(counted)
+        traffic[WHOLE_STORE] = total
+        batch = {
+            "steps_s": STEPS_S,
+            "kept_steps": KEPT_STEPS,
+            "kept_failures": KEPT_FAILURES,
+            "traffic": [{"tenant_id": tenant, **asdict(one)} for tenant, one in traffic.items()],
+            "failures": [
+                {name: _storable(value) for name, value in asdict(failure).items()}
+                for failure in failures.values()
+            ],
+        }
+        await execute("SELECT record_activity(%s::text::jsonb)", orjson.dumps(batch).decode())
+
+
+def _storable(value: object) -> object:
+    if not isinstance(value, str):
+        return value
+    return value[:_MAX_TEXT_LENGTH].replace("\0", "?").encode(errors="replace").decode()

@@ -1,0 +1,49 @@
+-- record_activity: add one process's batch (activity/recorder.py) to the history, and trim what it adds to.
+-- It is one statement, so a stalled process cannot hold its locks, and it uses the database's clock.
+CREATE OR REPLACE FUNCTION record_activity(batch jsonb) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    tenants uuid[];
+BEGIN
+    -- Statistics are not worth waiting for the disk or a standby.
+    SET LOCAL synchronous_commit = off;
+    SET LOCAL lock_timeout = '2s';
+    PERFORM pg_advisory_xact_lock(hashtext('objstore activity'));
+
+    WITH written AS (
+        INSERT INTO traffic_sample AS s
+            (tenant_id, step_s, at, client_errors, server_errors, bytes_in, bytes_out, latencies)
+        SELECT t.tenant_id, step::integer,
+               to_timestamp(floor(extract(epoch FROM now()) / step::integer) * step::integer),
+               t.client_errors, t.server_errors, t.bytes_in, t.bytes_out, t.latencies
+          FROM jsonb_populate_recordset(NULL::traffic_sample, batch -> 'traffic') t,
+               jsonb_array_elements_text(batch -> 'steps_s') step
+        ON CONFLICT (tenant_id, step_s, at) DO UPDATE SET
+            client_errors = s.client_errors + excluded.client_errors,
+            server_errors = s.server_errors + excluded.server_errors,
+            bytes_in = s.bytes_in + excluded.bytes_in,
+            bytes_out = s.bytes_out + excluded.bytes_out,
+            latencies = ARRAY(SELECT a + b FROM unnest(s.latencies, excluded.latencies) pair (a, b))
+        RETURNING tenant_id, step_s, at)
+    DELETE FROM traffic_sample s USING written w
+     WHERE (s.tenant_id, s.step_s) = (w.tenant_id, w.step_s)
+       AND s.at < w.at - make_interval(secs => w.step_s * (batch ->> 'kept_steps')::integer);
+
+    -- A request that was not authenticated concerns the owner of its bucket.
+    WITH written AS (
+        INSERT INTO failed_request
+            (tenant_id, at, count, operation, resource, status, code, reason, principal, address, request_id)
+        SELECT coalesce(f.tenant_id, (SELECT tenant_id FROM bucket WHERE name = given ->> 'bucket'),
+                        '00000000-0000-0000-0000-000000000000'),
+               f.at, f.count, f.operation, f.resource, f.status, f.code, f.reason, f.principal, f.address,
+               f.request_id
+          FROM jsonb_array_elements(batch -> 'failures') given,
+               jsonb_populate_record(NULL::failed_request, given) f
+        RETURNING tenant_id)
+    SELECT array_agg(DISTINCT tenant_id) INTO tenants FROM written;
+    DELETE FROM failed_request WHERE id = ANY (ARRAY(
+        SELECT surplus.id FROM unnest(tenants) tenant, LATERAL (
+            SELECT id FROM failed_request WHERE tenant_id = tenant
+             ORDER BY id DESC OFFSET (batch ->> 'kept_failures')::integer) surplus));
+END
+$$;

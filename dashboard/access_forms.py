@@ -1,0 +1,179 @@
+"""Forms for tenants, users and credentials, shared by the Access pages and the Django admin."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from io import BytesIO
+from typing import Any, ClassVar
+
+from django import forms
+from django.db.models import QuerySet
+from rest_framework.exceptions import APIException
+
+from core import clock
+from dashboard.api import Api
+from dashboard.pages.account import password_field
+from dashboard.views import errors_into
+from rest.parsers import BoundedJsonParser
+from tenants.access import GRANTS
+from tenants.models import AccountUser, Role, Tenant
+
+# Labelled values that are shown once.
+Secrets = dict[str, str]
+
+_GRANTS = [(name, name.capitalize()) for name in GRANTS]
+_LIFETIMES = [
+    ("", "Never"),
+    (1, "In a day"),
+    (30, "In 30 days"),
+    (90, "In 90 days"),
+    (365, "In a year"),
+]
+
+
+class JsonField(forms.CharField):
+    """JSON within the limits of the REST API; None if left empty."""
+
+    widget = forms.Textarea(
+        {"rows": 14, "cols": 80, "class": "font-monospace", "spellcheck": "false"}
+    )
+
+    def prepare_value(self, value: Any) -> Any:
+        if isinstance(value, dict | list):
+            return json.dumps(value, indent=2, ensure_ascii=False)
+        return value
+
+    def clean(self, value: Any) -> Any:
+        text = super().clean(value)
+        try:
+            return BoundedJsonParser().parse(BytesIO(text.encode())) if text else None
+        except APIException as error:
+            raise forms.ValidationError(str(error.detail)) from None
+
+
+class ApiForm(forms.Form):
+    """Saves to the REST resource at `path`, and offers only the choices that the caller has."""
+
+    title: ClassVar[str]
+    method: ClassVar[str] = "POST"
+
+    def __init__(self, api: Api, path: str, **options: Any) -> None:
+        super().__init__(api.request.POST if api.request.method == "POST" else None, **options)
+        self.api, self.path = api, path
+        fields: dict[str, Any] = self.fields
+        visible: dict[str, QuerySet[Any]] = {
+            "tenant": api.identity.tenants().order_by("name"),
+            "user": api.identity.users().order_by("tenant__name", "name"),
+        }
+        for name in visible.keys() & fields.keys():
+            fields[name].queryset = visible[name]
+        if "role" in fields:
+            fields["role"].choices = [
+                (role, role.replace("_", " ").capitalize()) for role in api.identity.roles
+            ]
+
+    def save(self) -> Secrets | None:
+        """None if the form is unbound, invalid or refused."""
+        if self.is_valid():
+            with errors_into(self):
+                return secrets_of(self.send(self.body()) or {})
+        return None
+
+    def body(self) -> dict[str, Any]:
+        body = {
+            name: value for name, value in self.cleaned_data.items() if value not in ("", None, [])
+        }
+        if "user" in body:
+            body["tenant"], body["user"] = body["user"].tenant, body["user"].name
+        if "tenant" in body:
+            body["tenant"] = body["tenant"].name
+        if "expires" in body:
+            body["expires_at"] = clock.now() + timedelta(days=int(body.pop("expires")))
+        return body
+
+    def send(self, body: dict[str, Any]) -> Any:
+        return self.api.send(self.method, self.path, body).data
+
+
+def secrets_of(result: dict[str, Any]) -> Secrets:
+    labels = {"access_key": "Access key", "secret_key": "Secret key", "token": "Token"}
+    return {label: result[name] for name, label in labels.items() if name in result}
+
+
+class NewTenantForm(ApiForm):
+    title = "Create tenant"
+    name = forms.CharField()
+    display_name = forms.CharField(required=False, help_text="Optional.")
+    email = forms.EmailField(required=False, help_text="Optional. ACLs can name the tenant by it.")
+
+
+class TenantForm(ApiForm):
+    title, method = "Save tenant", "PATCH"
+    display_name = forms.CharField()
+    email = forms.EmailField(required=False)
+    suspended = forms.BooleanField(required=False, help_text="Refuse all of its credentials.")
+
+    def body(self) -> dict[str, Any]:
+        return {"email": None, **super().body()}
+
+
+class NewUserForm(ApiForm):
+    title = "Create user"
+    tenant = forms.ModelChoiceField(Tenant.objects.none())
+    name = forms.CharField()
+    allow = forms.MultipleChoiceField(
+        label="Allow on all buckets",
+        choices=_GRANTS,
+        widget=forms.CheckboxSelectMultiple,
+        required=False,
+        help_text="For finer control, edit the user's policy afterwards.",
+    )
+
+
+class UserForm(ApiForm):
+    title, method = "Save user", "PATCH"
+    policy = JsonField(help_text="An IAM policy document.")
+    suspended = forms.BooleanField(required=False, help_text="Refuse all of its credentials.")
+
+
+class NewKeyForm(ApiForm):
+    title = "Create access key"
+    user = forms.ModelChoiceField(AccountUser.objects.none(), help_text="Whose permissions it has.")
+    expires = forms.ChoiceField(choices=_LIFETIMES, required=False)
+
+
+class RotationForm(ApiForm):
+    title = "Rotate key"
+    keep_s = forms.ChoiceField(
+        label="The old key stops working",
+        choices=[(0, "Now"), (3600, "In an hour"), (86400, "In a day"), (604800, "In a week")],
+    )
+
+
+class NewTokenForm(NewKeyForm):
+    title = "Create token"
+    field_order = ("name", "user", "role", "scopes", "buckets")
+    name = forms.CharField()
+    role = forms.ChoiceField(initial=Role.TENANT_USER)
+    scopes = forms.MultipleChoiceField(choices=_GRANTS, widget=forms.CheckboxSelectMultiple)
+    buckets = forms.CharField(
+        required=False, help_text="Names, separated by commas. Empty for all."
+    )
+
+    def clean_buckets(self) -> list[str]:
+        return str(self.cleaned_data["buckets"]).replace(",", " ").split()
+
+
+class NewAccountForm(ApiForm):
+    title = "Create console account"
+    username = forms.CharField()
+    password = password_field("Password")
+    user = forms.ModelChoiceField(AccountUser.objects.none(), label="Acts as")
+    role = forms.ChoiceField(initial=Role.TENANT_USER)
+
+
+class AccountForm(ApiForm):
+    title, method = "Save console account", "PATCH"
+    role = forms.ChoiceField()
+    password = password_field("New password", required=False, help_text="Empty to keep it.")

@@ -1,0 +1,1 @@
+"""The parts of the Django admin that make changes through the services."""

@@ -1,0 +1,107 @@
+"""The admin's forms for a bucket and the parts of its configuration."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from django import forms
+
+from buckets.configuration.acl import CANNED
+from buckets.models import FAST, STRICT
+from core.errors import NoSuchConfiguration
+from core.names import check_bucket_name
+from dashboard.access_forms import ApiForm, JsonField
+from dashboard.api import Api
+from tenants.models import Tenant
+
+_CANNED = [(name, name) for name in CANNED]
+
+
+class NewBucketForm(ApiForm):
+    title = "Create bucket"
+    tenant = forms.ModelChoiceField(Tenant.objects.none())
+    name = forms.CharField()
+    acl = forms.ChoiceField(label="ACL", choices=_CANNED, initial="private")
+    storage_policy = forms.CharField(
+        required=False, help_text="Such as ec-6-3 or rep-3. Empty for the default."
+    )
+
+    def send(self, body: dict[str, Any]) -> Any:
+        name, tenant = body.pop("name"), body.pop("tenant")
+        check_bucket_name(name)
+        return replace(self.api, tenant=tenant).put(f"{self.path}/{name}", body)
+
+
+class PartForm(ApiForm):
+    """Starts with what is stored, and refuses to overwrite a change made since."""
+
+    etag = forms.CharField(required=False, widget=forms.HiddenInput)
+
+    def __init__(self, api: Api, path: str) -> None:
+        try:
+            stored = api.send("GET", path)
+            initial = {**stored.data, "etag": stored["ETag"]}
+        except NoSuchConfiguration:
+            initial = {}
+        super().__init__(api, path, initial=initial)
+
+    def send(self, body: dict[str, Any]) -> None:
+        etag = body.pop("etag", None)
+        condition = {"If-Match": etag} if etag else {"If-None-Match": "*"}
+        method = "DELETE" if "rules" in self.fields and not body else "PUT"
+        self.api.send(method, self.path, body, headers=condition)
+
+
+class VersioningForm(PartForm):
+    title = "Versioning"
+    enabled = forms.BooleanField(required=False)
+    max_versions = forms.IntegerField(
+        required=False, help_text="Further versions of a key are deleted."
+    )
+    retention_days = forms.IntegerField(
+        required=False, help_text="Older noncurrent versions are deleted."
+    )
+
+
+class StorageForm(PartForm):
+    title = "Storage"
+    storage_policy = forms.CharField(help_text="For new objects, such as ec-6-3 or rep-3.")
+    ack = forms.ChoiceField(label="Acknowledgement", choices=[(FAST, FAST), (STRICT, STRICT)])
+
+
+class AclForm(PartForm):
+    title = "ACL"
+    canned = forms.ChoiceField(choices=[("", "Use the grants below"), *_CANNED], required=False)
+    grants = JsonField(
+        required=False,
+        help_text='Example: [{"type": "tenant", "grantee": "sales", "permission": "READ"}]',
+    )
+
+    def body(self) -> dict[str, Any]:
+        given = self.cleaned_data
+        kind = "canned" if given["canned"] else "grants"
+        return {"etag": given["etag"], kind: given[kind]}
+
+
+class LifecycleForm(PartForm):
+    title = "Lifecycle"
+    rules = JsonField(
+        required=False,
+        help_text='Example: [{"prefix": "logs/", "expiration_days": 30}]. Empty for none.',
+    )
+
+
+class ReplicationForm(PartForm):
+    title = "Replication"
+    rules = JsonField(
+        required=False,
+        help_text='Example: [{"destination": "arn:objstore:s3:REMOTE::BUCKET"}]. Empty for none.',
+    )
+
+
+# By the name of their REST resource.
+PARTS: dict[str, type[PartForm]] = {
+    form.title.lower(): form
+    for form in (VersioningForm, StorageForm, AclForm, LifecycleForm, ReplicationForm)
+}

@@ -1,0 +1,151 @@
+"""Adds creating, configuring, rotating and restoring to the admin pages of the lower layers.
+
+The URL configuration imports this. As an `admin.py` it would load the REST API into every process.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+from uuid import UUID
+
+from django.contrib import admin, messages
+from django.db.models import QuerySet
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import get_object_or_404, redirect
+from django.urls import URLPattern, path, reverse
+from django.utils.html import format_html
+
+from buckets import admin as buckets
+from buckets.models import Bucket
+from dashboard import access_forms
+from dashboard.admin_site.base import ServiceAdmin, api_for
+from dashboard.admin_site.bucket_forms import PARTS, NewBucketForm
+from dashboard.pages.login import AdminLoginForm
+from dashboard.templatetags import ui
+from dashboard.views import EXPECTED_ERRORS, describe_error
+from objects import admin as objects
+from objects.models import Version
+from objects.services import usage
+from tenants import admin as tenants
+from tenants.models import AccessKey, AccountUser, ApiToken, ConsoleAccount, Tenant
+
+MAX_RESTORED = 100
+
+site = admin.site
+site.login_form = AdminLoginForm
+site.login_template = "dashboard/login.html"
+site.unregister([Tenant, AccountUser, AccessKey, ApiToken, ConsoleAccount, Bucket, Version])
+
+
+@contextmanager
+def _reporting(request: HttpRequest, subject: object) -> Iterator[None]:
+    try:
+        yield
+    except EXPECTED_ERRORS as error:
+        messages.error(request, f"{subject}: {describe_error(error)[1]}")
+
+
+@admin.register(Tenant)
+class TenantAdmin(ServiceAdmin, tenants.TenantAdmin):
+    resource, new_form = "tenants", access_forms.NewTenantForm
+
+
+@admin.register(AccountUser)
+class AccountUserAdmin(ServiceAdmin, tenants.AccountUserAdmin):
+    resource, new_form = "users", access_forms.NewUserForm
+
+
+@admin.register(ApiToken)
+class ApiTokenAdmin(ServiceAdmin, tenants.ApiTokenAdmin):
+    resource, new_form = "tokens", access_forms.NewTokenForm
+
+
+@admin.register(ConsoleAccount)
+class ConsoleAccountAdmin(ServiceAdmin, tenants.ConsoleAccountAdmin):
+    resource, new_form = "console-accounts", access_forms.NewAccountForm
+
+
+@admin.register(AccessKey)
+class AccessKeyAdmin(ServiceAdmin, tenants.AccessKeyAdmin):
+    resource, new_form = "access-keys", access_forms.NewKeyForm
+    actions = ("rotate",)
+
+    @admin.action(description="Rotate: replace and disable", permissions=["add"])
+    def rotate(self, request: HttpRequest, chosen: QuerySet[AccessKey]) -> HttpResponse:
+        api, issued = api_for(request), {}
+        for key in chosen:
+            with _reporting(request, key):
+                successor = api.post(f"access-keys/{key.pk}/rotate")
+                issued[f"Replaces {key}"] = access_forms.secrets_of(successor)
+        return self.service_page(request, "Rotated keys", issued=issued)
+
+
+@admin.register(Bucket)
+class BucketAdmin(ServiceAdmin, buckets.BucketAdmin):
+    resource, new_form = "buckets", NewBucketForm
+    list_display = ("name", "tenant", "size", "contents", "versioning", "storage_policy")
+    readonly_fields = ("size", "contents")
+    change_form_template = "admin/bucket.html"
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(self.configure)
+        return [path("<uuid:pk>/configure/<part>/", view, name="bucket_part"), *super().get_urls()]
+
+    def get_changelist_instance(self, request: HttpRequest) -> Any:
+        listed = super().get_changelist_instance(request)
+        totals = usage.of_buckets(bucket.pk for bucket in listed.result_list)
+        for bucket in listed.result_list:
+            bucket.totals = totals[bucket.pk]
+        return listed
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: Any = None
+    ) -> HttpResponse:
+        parts = {name: form.title for name, form in PARTS.items() if request.user.is_superuser}
+        return super().change_view(request, object_id, form_url, {"parts": parts})
+
+    def configure(self, request: HttpRequest, pk: UUID, part: str) -> HttpResponse:
+        bucket = get_object_or_404(Bucket, pk=pk)
+        if part not in PARTS:
+            raise Http404
+        back = reverse("admin:buckets_bucket_change", args=[pk])
+        with _reporting(request, bucket):
+            form = PARTS[part](api_for(request, bucket.tenant.name), f"buckets/{bucket}/{part}")
+            return self.form_page(request, form, f"{form.title} of {bucket}", back)
+        return redirect(back)
+
+    def size(self, bucket: Bucket) -> str:
+        return ui.size(_totals(bucket).bytes)
+
+    @admin.display(description="Objects")
+    def contents(self, bucket: Bucket) -> str:
+        versions = reverse("admin:objects_version_changelist", query={"q": f"{bucket}/"})
+        return format_html('<a href="{}">{}</a>', versions, ui.number(_totals(bucket).objects))
+
+
+def _totals(bucket: Bucket) -> usage.Totals:
+    return getattr(bucket, "totals", None) or usage.of_buckets([bucket.pk])[bucket.pk]
+
+
+@admin.register(Version)
+class VersionAdmin(objects.VersionAdmin):
+    actions = ("restore",)
+
+    def has_restore_permission(self, request: HttpRequest) -> bool:
+        return request.user.is_superuser
+
+    @admin.action(description="Restore: make a copy current", permissions=["restore"])
+    def restore(self, request: HttpRequest, chosen: QuerySet[Version]) -> None:
+        versions = list(chosen.select_related("bucket__tenant")[: MAX_RESTORED + 1])
+        keys = {(version.bucket_id, version.key) for version in versions}
+        if len(versions) > min(len(keys), MAX_RESTORED):
+            messages.error(request, f"Select one version each of at most {MAX_RESTORED} keys.")
+            return
+        for version in versions:
+            with _reporting(request, version.key):
+                api = api_for(request, version.bucket.tenant.name)
+                body = {"key": version.key, "version_id": self.shown_id(version)}
+                api.post(f"buckets/{version.bucket}/versions/restore", body)
+                messages.success(request, f"Restored {version.key}.")

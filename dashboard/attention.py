@@ -1,0 +1,172 @@
+"""The store's health in one sentence, and what an operator should attend to. Scans no data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any
+
+from activity import capacity, traffic
+from activity.recorder import WHOLE_STORE
+from core import clock
+from core.config import config
+from core.db.standbys import STANDBYS, Standbys
+from core.wording import counted
+from django_common import statements
+from events.models import Delivery
+from jobs import feed_status
+from jobs.models import FAILED, Job, JobFamily
+from replication.models import Link
+from storage_nodes.cluster import default_policy, survey
+from storage_nodes.cluster.capacity import is_full
+from storage_nodes.cluster.placement import in_group
+from storage_nodes.models import Drive, Node
+from storage_nodes.policy import policy
+
+_STALE = timedelta(seconds=15)
+_FULL_SOON = timedelta(days=30)
+_JOURNAL_LAG_S = 120
+_MIN_FREE = 0.1
+_CLUSTER = "/ui/cluster/"
+
+
+@dataclass(frozen=True)
+class Finding:
+    text: str
+    remedy: str
+    url: str
+    critical: bool = False
+
+
+@dataclass(frozen=True)
+class Health:
+    tone: str
+    sentence: str
+    findings: list[Finding]
+
+
+def health(forecast: capacity.Forecast | None) -> Health:
+    measured = survey.latest()
+    findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
+    findings.sort(key=lambda finding: not finding.critical)
+    if findings and findings[0].critical:
+        return Health("danger", "The store needs your attention now.", findings)
+    if findings:
+        return Health(
+            "warning",
+            f"The store is running, with {counted(len(findings), 'thing')} to look at.",
+            findings,
+        )
+    sentence = "The store is healthy."
+    if measured and (spare := measured["stored"]["tolerance"]["drives"]):
+        shared = ", but some drives share a disk" if capacity.drives_share_disks() else ""
+        drives = counted(spare, "drive")
+        sentence = f"The store is healthy: its data survives losing {drives}{shared}."
+    return Health("success", sentence, [])
+
+
+def _hardware() -> Iterator[Finding]:
+    drives = Drive.objects.exclude(state=Drive.State.REMOVED).order_by("pk")
+    if not Node.objects.filter(last_seen__gte=clock.now() - _STALE).exists():
+        yield Finding(
+            "No node was seen lately. Are the dispatcher and the nodes running?",
+            "See the nodes",
+            _CLUSTER,
+            True,
+        )
+    for node in Node.objects.filter(state=Node.State.DOWN, drive__in=drives).distinct():
+        yield Finding(
+            f"Node {node.name} is down. Start it again.", "See its drives", _CLUSTER, True
+        )
+    for drive in drives:
+        url = f"{_CLUSTER}#drive-{drive.pk}"
+        if drive.drained_at:
+            yield Finding(f"Drive {drive.pk} is drained.", "Remove it", url)
+        elif drive.state in (Drive.State.GONE, Drive.State.FENCED):
+            yield Finding(
+                f"Drive {drive.pk} is {drive.state}. {drive.reason}", "Restore or remove it", url
+            )
+    standbys = Standbys(*statements.rows(STANDBYS)[0])
+    if standbys.blocks_writes:
+        yield Finding(
+            standbys.describe(), "See the database's status", "/api/v1/cluster/status", True
+        )
+
+
+def _space(forecast: capacity.Forecast | None) -> Iterator[Finding]:
+    views, default = capacity.drive_views(), policy(default_policy.current())
+    remedy = "Reclaim space or add drives"
+    low = sum(view.can_take(0) and view.free_bytes < _MIN_FREE * view.size_bytes for view in views)
+    if is_full(in_group(views, default), default.copies_fast, config().coding.segment_size):
+        yield Finding("The store is full and refuses writes.", remedy, _CLUSTER, True)
+    elif low:
+        yield Finding(
+            f"Less than {_MIN_FREE:.0%} is free on {counted(low, 'drive')}.", remedy, _CLUSTER
+        )
+    elif forecast and forecast.full_at and forecast.full_at < clock.now() + _FULL_SOON:
+        yield Finding(
+            f"The disks will be full around {forecast.full_at:%Y-%m-%d}.", remedy, _CLUSTER
+        )
+
+
+def _data(measured: dict[str, Any]) -> Iterator[Finding]:
+    levels, scrub = measured["stored"]["levels"], measured["scrub"]
+    if count := sum(one["segments"] for one in levels if one["drives"] < 0):
+        yield Finding(
+            f"{counted(count, 'segment')} cannot be read.", "Bring drives back", _CLUSTER, True
+        )
+    if count := sum(one["segments"] for one in levels if one["degraded"] and one["drives"] >= 0):
+        yield Finding(
+            f"Redundancy is reduced for {counted(count, 'segment')}.",
+            "Follow the repairs",
+            "/ui/jobs/?type=repair",
+        )
+    if count := scrub["inconsistent"]:
+        yield Finding(
+            f"Scrubbing found {counted(count, 'inconsistent segment')}.",
+            "See which",
+            "/admin/storage_nodes/segmentcheck/?inconsistent__exact=1",
+            True,
+        )
+    if count := scrub["overdue"]:
+        yield Finding(
+            f"Scrubbing is overdue for {counted(count, 'segment')}.",
+            "Run it now",
+            "/ui/jobs/schedule/#type-scrub",
+        )
+
+
+def _work() -> Iterator[Finding]:
+    if count := Job.objects.filter(state=FAILED).count():
+        yield Finding(
+            f"{counted(count, 'job')} failed.", "Review and retry", "/ui/jobs/?state=failed"
+        )
+    for name in JobFamily.objects.filter(paused=True).values_list("name", flat=True):
+        yield Finding(
+            f"The job type {name} is paused.", "Resume it", f"/ui/jobs/schedule/#type-{name}"
+        )
+    if feed_status.journal_lag_s() > _JOURNAL_LAG_S:
+        yield Finding(
+            "The metadata journal is behind. Are the workers running?",
+            "See its job",
+            "/ui/jobs/?type=journal",
+        )
+    if count := Link.objects.exclude(last_error="").count():
+        yield Finding(
+            f"Replication fails for {counted(count, 'destination')}.",
+            "See the errors",
+            "/admin/replication/link/",
+        )
+    if Delivery.objects.filter(dead=True).exists():
+        yield Finding(
+            "Some events could not be delivered.",
+            "Retry or discard them",
+            "/admin/events/delivery/",
+        )
+    if count := sum(point.server_errors for point in traffic.history(WHOLE_STORE, 60, 15)):
+        yield Finding(
+            f"{counted(count, 'request')} got a server error in the last 15 minutes.",
+            "See why",
+            "/ui/access/failures/?q=50",
+        )

@@ -1,0 +1,137 @@
+"""Keys, tokens, users, console accounts and tenants. The REST resources decide who sees what."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from django.http import HttpRequest, HttpResponse
+
+from core import clock
+from core.errors import InvalidArgument
+from dashboard import access_forms as forms
+from dashboard.router import page
+from dashboard.views import PageView
+from tenants.models import Role
+
+PAGE_SIZE = 50
+
+
+@dataclass(frozen=True)
+class Collection:
+    name: str
+    label: str
+    resource: str
+    role: str
+    new_form: type[forms.ApiForm]
+    edit_form: type[forms.ApiForm] | None
+
+    @property
+    def url(self) -> str:
+        return "/ui/access/" if self.name == "keys" else f"/ui/access/{self.name}/"
+
+
+_USER, _ADMIN = Role.TENANT_USER, Role.TENANT_ADMIN
+COLLECTIONS = (
+    Collection("keys", "Access keys", "access-keys", _USER, forms.NewKeyForm, forms.RotationForm),
+    Collection("tokens", "API tokens", "tokens", _USER, forms.NewTokenForm, None),
+    Collection("users", "Users", "users", _ADMIN, forms.NewUserForm, forms.UserForm),
+    Collection(
+        "accounts",
+        "Console accounts",
+        "console-accounts",
+        _ADMIN,
+        forms.NewAccountForm,
+        forms.AccountForm,
+    ),
+    Collection(
+        "tenants", "Tenants", "tenants", Role.OPERATOR, forms.NewTenantForm, forms.TenantForm
+    ),
+)
+_TABS = (
+    *((one.label, one.url, one.role) for one in COLLECTIONS),
+    ("Audit log", "/ui/access/audit/", _ADMIN),
+    ("Failed requests", "/ui/access/failures/", _ADMIN),
+)
+
+
+class AccessView(PageView):
+    section = "access"
+
+    def show(self, template: str, tab: str, **context: Any) -> HttpResponse:
+        tabs = [(label, url) for label, url, role in _TABS if role in self.identity.roles]
+        return self.render(
+            f"dashboard/access/{template}.html", {"title": tab, "tabs": tabs, **context}
+        )
+
+
+class _ListView(AccessView):
+    collection: Collection
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        kind, tenant = self.collection, request.GET.get("tenant", "").strip() or None
+        found = self.api.get(
+            kind.resource, tenant=tenant, cursor=self.cursor or None, limit=PAGE_SIZE
+        )
+        return self.show(
+            kind.name,
+            kind.label,
+            kind=kind,
+            create=kind.new_form.title,
+            now=clock.now().isoformat(),
+            **found,
+        )
+
+    def post(self, request: HttpRequest) -> HttpResponse:
+        action, item = request.POST.get("do"), request.POST.get("item", "")
+        if action not in ("enable", "disable", "delete", "revoke") or "/" in item:
+            raise InvalidArgument("Unknown action.")
+        path = f"{self.collection.resource}/{item}"
+        if action in ("enable", "disable"):
+            self.api.patch(path, {"enabled": action == "enable"})
+        else:
+            self.api.delete(path)
+        return self.done(f"{action.capitalize()}d.")
+
+
+class _FormView(AccessView):
+    collection: Collection
+
+    def get(self, request: HttpRequest, item: str | None = None) -> HttpResponse:
+        kind = self.collection
+        form = self._edit_form(item) if item else self._new_form()
+        secrets = form.save()
+        if secrets == {}:
+            return self.done("Saved." if item else "Created.", kind.url)
+        subject = form.initial.get("name") or form.initial.get("username") or item
+        return self.show("form", kind.label, kind=kind, form=form, secrets=secrets, subject=subject)
+
+    post = get
+
+    def _new_form(self) -> forms.ApiForm:
+        user = self.identity.acting_user(self.chosen_tenant)
+        initial = {"tenant": user.tenant_id, "user": user.pk}
+        return self.collection.new_form(self.api, self.collection.resource, initial=initial)
+
+    def _edit_form(self, item: str) -> forms.ApiForm:
+        form, path = self.collection.edit_form, f"{self.collection.resource}/{item}"
+        assert form is not None
+        target = f"{path}/rotate" if form is forms.RotationForm else path
+        return form(self.api, target, initial=self.api.get(path))
+
+
+def _register(kind: Collection) -> None:
+    class ListView(_ListView):
+        collection, role = kind, kind.role
+
+    class FormView(_FormView):
+        collection, role = kind, kind.role
+
+    page(kind.url.removeprefix("/ui/"), kind.name)(ListView)
+    page(f"access/{kind.name}/new/", f"{kind.name}_new")(FormView)
+    if kind.edit_form:
+        page(f"access/{kind.name}/<str:item>/edit/", f"{kind.name}_edit")(FormView)
+
+
+for _kind in COLLECTIONS:
+    _register(_kind)

@@ -1,0 +1,125 @@
+"""Health, capacity and traffic for operators; a tenant's own usage and traffic for others."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+import orjson
+from django.http import HttpRequest, HttpResponse
+
+from activity import capacity, traffic
+from activity.recorder import FLUSH_EVERY_S, STEPS_S, WHOLE_STORE
+from buckets.models import Bucket
+from core import clock
+from core.errors import InvalidArgument
+from dashboard import attention
+from dashboard.router import page
+from dashboard.templatetags.durations import duration
+from dashboard.templatetags.ui import number, size
+from dashboard.views import PageView
+from objects.services import usage
+from tenants.models import Role
+
+# Seconds per step, and steps.
+RANGES = {"hour": (STEPS_S[0], 60), "day": (STEPS_S[1], 96), "month": (STEPS_S[2], 120)}
+
+
+@page("", "overview")
+class OverviewView(PageView):
+    role = Role.TENANT_USER
+    section = "overview"
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        if Role.TENANT_ADMIN not in self.identity.roles:
+            # Usage and traffic cover buckets that this user may not see.
+            return self.render("dashboard/overview/welcome.html", {"title": "Overview"})
+        chosen = request.GET.get("range", "hour")
+        if chosen not in RANGES:
+            raise InvalidArgument(f"The range must be one of {', '.join(RANGES)}.")
+        step_s, steps = RANGES[chosen]
+        points = traffic.history(
+            WHOLE_STORE if self.identity.is_operator else self.tenant.id, step_s, steps
+        )
+        tenants = self.identity.tenants()
+        totals = usage.of_tenants(tenants.values_list("id", flat=True)).values()
+        context = {
+            "title": "Overview",
+            "ranges": RANGES,
+            "range": chosen,
+            "charts": _charts(points, step_s) if any(point.requests for point in points) else [],
+            "buckets": Bucket.objects.filter(tenant__in=tenants).count(),
+            "objects": sum(one.objects for one in totals),
+            "bytes": sum(one.bytes for one in totals),
+        }
+        return self.render(
+            "dashboard/overview/overview.html",
+            context | (_cluster() if self.identity.is_operator else {}),
+        )
+
+
+def _cluster() -> dict[str, Any]:
+    samples = capacity.history()
+    forecast = capacity.forecast(samples)
+    used = [sample.used_bytes for sample in samples]
+    chart = _chart(
+        [sample.at for sample in samples], "Used capacity", "bytes", size(used[-1]), {"Used": used}
+    )
+    return {
+        "health": attention.health(forecast),
+        "capacity": samples[-1],
+        "forecast": forecast,
+        "capacity_chart": chart if len(samples) > 2 else None,
+    }
+
+
+def _charts(points: list[traffic.Point], step_s: int) -> list[dict[str, Any]]:
+    now = clock.now()
+    spans_s = [
+        min(step_s, max(FLUSH_EVERY_S, (now - point.at).total_seconds())) for point in points
+    ]
+
+    def total(name: str) -> int:
+        return sum(getattr(point, name) for point in points)
+
+    def rate(name: str) -> list[float]:
+        return [getattr(point, name) / span for point, span in zip(points, spans_s, strict=True)]
+
+    def latency(quantile: float) -> list[float | None]:
+        return [traffic.latency_s([point], quantile) for point in points]
+
+    charts = (
+        (
+            "Requests",
+            "rate",
+            f"{number(total('requests'))} in total",
+            {"Requests": rate("requests")},
+        ),
+        (
+            "Throughput",
+            "byteRate",
+            f"{size(total('bytes_out'))} out, {size(total('bytes_in'))} in",
+            {"Out": rate("bytes_out"), "In": rate("bytes_in")},
+        ),
+        (
+            "Latency",
+            "seconds",
+            f"Median {duration(traffic.latency_s(points, 0.5))}",
+            {"Median": latency(0.5), "99th percentile": latency(0.99)},
+        ),
+        (
+            "Errors",
+            "rate",
+            f"{number(total('client_errors'))} client, {number(total('server_errors'))} server",
+            {"Client (4xx)": rate("client_errors"), "Server (5xx)": rate("server_errors")},
+        ),
+    )
+    return [_chart([point.at for point in points], *chart) for chart in charts]
+
+
+def _chart(
+    times: list[datetime], title: str, unit: str, summary: str, series: object
+) -> dict[str, str]:
+    """`unit` names a format in charts.js, and `series` maps labels to values."""
+    data = orjson.dumps({"times": times, "unit": unit, "series": series}).decode()
+    return {"title": title, "summary": summary, "data": data}

@@ -1,0 +1,89 @@
+// Draws each .chart element with Chart.js, from the JSON in its data-chart.
+"use strict";
+{
+  const round = (value) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
+  const bytes = (value) => {
+    const power = Math.floor(Math.log2(Math.max(value, 1)) / 10);
+    return `${round(value / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"][power]}`;
+  };
+  const formats = {
+    bytes,
+    byteRate: (value) => `${bytes(value)}/s`,
+    rate: (value) => `${round(value)}/s`,
+    seconds: (value) => (value < 1 ? `${round(value * 1000)} ms` : `${round(value)} s`),
+  };
+  const COLORS = ["#6366f1", "#ea580c"];
+  const MINUTE = 60_000;
+  const DAY = 1440 * MINUTE;
+  const TIME_STEPS = [15 * MINUTE, 60 * MINUTE, DAY / 4, DAY, 7 * DAY];
+  const stamp = (time) => new Date(time).toISOString().slice(0, 16).replace("T", " ");
+
+  const draw = (element) => {
+    const { unit, series, times: written } = JSON.parse(element.dataset.chart);
+    const times = written.map(Date.parse);
+    const timeStep = TIME_STEPS.find((step) => (times.at(-1) - times[0]) / step <= 6);
+    const peak = Math.max(4, ...Object.values(series).flat());
+    const style = getComputedStyle(element);
+    Chart.defaults.color = style.getPropertyValue("--bs-secondary-color");
+    Chart.defaults.font.family = style.fontFamily;
+    const datasets = Object.entries(series).map(([label, data], index) => ({
+      label,
+      data,
+      borderColor: COLORS[index],
+      backgroundColor: `${COLORS[index]}18`,
+      borderWidth: 1.75,
+      fill: index === 0,
+      // A value between two gaps has no line to show it.
+      pointRadius: data.map((_, at) => (data[at - 1] == null && data[at + 1] == null ? 2 : 0)),
+    }));
+    return new Chart(element.querySelector("canvas"), {
+      type: "line",
+      data: { labels: times, datasets },
+      options: {
+        animation: false,
+        locale: "en",
+        maintainAspectRatio: false,
+        interaction: { mode: "index", intersect: false },
+        scales: {
+          x: {
+            type: "linear",
+            bounds: "data",
+            grid: { display: false },
+            afterBuildTicks: (axis) => {
+              axis.ticks = [];
+              let value = Math.ceil(axis.min / timeStep) * timeStep;
+              for (; value <= axis.max; value += timeStep) axis.ticks.push({ value });
+            },
+            ticks: { maxRotation: 0, callback: (time) => stamp(time).split(" ")[timeStep < DAY ? 1 : 0] },
+          },
+          y: {
+            beginAtZero: true,
+            border: { display: false },
+            grid: { color: style.getPropertyValue("--bs-border-color") },
+            ticks: {
+              maxTicksLimit: 5,
+              stepSize: unit.startsWith("byte") ? 2 ** Math.ceil(Math.log2(peak / 4)) : undefined,
+              callback: formats[unit],
+            },
+          },
+        },
+        plugins: {
+          legend: { display: datasets.length > 1, position: "bottom", labels: { boxWidth: 12, boxHeight: 1 } },
+          tooltip: {
+            callbacks: {
+              title: ([item]) => `${stamp(item.parsed.x)} UTC`,
+              label: (item) => `${item.dataset.label}: ${formats[unit](item.parsed.y)}`,
+            },
+          },
+        },
+      },
+    });
+  };
+
+  let charts = [];
+  const drawAll = () => {
+    charts.forEach((chart) => chart.destroy());
+    charts = [...document.querySelectorAll(".chart")].map(draw);
+  };
+  for (const name of ["DOMContentLoaded", "themechange", "htmx:afterSwap"]) document.addEventListener(name, drawAll);
+}

@@ -1,0 +1,64 @@
+"""Adds REST requests to the activity history."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from uuid import UUID
+
+from django.db import connection
+from django.http import HttpResponse
+from django.http.response import HttpResponseBase
+
+from activity.recorder import Failure, Recorder
+from core.request_context import RequestContext
+from django_common import statements
+from objstore_site.console.exchange import Message
+from rest import problems
+
+
+class RestHistory:
+    def __init__(self) -> None:
+        self._recorder = Recorder()
+
+    async def run(self) -> None:
+        await self._recorder.run(lambda sql, batch: asyncio.to_thread(_execute, sql, batch))
+
+    def add(
+        self,
+        scope: Message,
+        response: HttpResponseBase,
+        context: RequestContext,
+        tenant_id: UUID | None,
+        duration_s: float,
+    ) -> None:
+        """Bytes are the declared lengths, so a body that is sent in chunks counts as none."""
+        status = response.status_code
+        received = dict(scope["headers"]).get(b"content-length", 0) if status < 300 else 0
+        sent = 0 if scope["method"] == "HEAD" else response.get("Content-Length", "0")
+        self._recorder.count(tenant_id, status, duration_s, int(received), int(sent))
+        is_problem = status >= 400 and response.get("Content-Type") == problems.MEDIA_TYPE
+        if not is_problem or not isinstance(response, HttpResponse):
+            return
+        problem = json.loads(response.content)
+        # The reason can quote an invalid value, and management requests carry secrets.
+        is_sensitive = status == 400 and "/buckets/" not in scope["path"]
+        failure = Failure(
+            tenant_id=tenant_id,
+            operation=context.operation,
+            resource=scope["path"],
+            status=status,
+            code=problem["code"],
+            reason="The request is invalid." if is_sensitive else problem["detail"],
+            principal=context.principal,
+            address=context.source_address,
+            request_id=context.request_id,
+        )
+        self._recorder.add_failure(failure)
+
+
+def _execute(statement: str, batch: str) -> None:
+    try:
+        statements.rows(statement, batch)
+    finally:
+        connection.close()

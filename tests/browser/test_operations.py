@@ -1,0 +1,116 @@
+"""Logging in, and the overview, jobs, cluster and access pages."""
+
+from base64 import b32decode
+
+import boto3
+import pytest
+from botocore.exceptions import ClientError
+from django_otp.oath import totp
+from playwright.sync_api import expect
+
+from tests.browser.support import assert_accessible, confirm
+from tests.support.local_store import wait_for
+
+
+def freeze_and_check(page):
+    """A live refresh must not replace the elements that axe is looking at."""
+    page.wait_for_load_state()
+    page.evaluate("addEventListener('htmx:beforeSwap', (event) => event.preventDefault())")
+    assert_accessible(page)
+
+
+def press(scope, name, role="button"):
+    scope.get_by_role(role, name=name, exact=True).click()
+
+
+def test_logging_in_with_a_second_factor(anonymous_page, rest):
+    page, password = anonymous_page, "a long passphrase"
+    rest(
+        "POST",
+        "console-accounts",
+        json={"username": "two-factor", "password": password, "user": "root"},
+    )
+
+    def log_in(code=""):
+        page.get_by_label("Username").fill("two-factor")
+        page.get_by_label("Password").fill(password)
+        page.get_by_label("Authentication code").fill(code)
+        press(page, "Log in")
+
+    page.goto("/")
+    freeze_and_check(page)
+    log_in()
+    press(page, "Account: two-factor", "link")
+    press(page, "Set up", "link")
+    key = b32decode(page.locator("#setup-key").inner_text())
+    freeze_and_check(page)
+    page.get_by_label("Your password").fill(password)
+    page.get_by_label("Authentication code").fill(f"{totp(key):06}")
+    press(page, "Turn on")
+    press(page, "Done", "link")
+    press(page, "Log out")
+    log_in()
+    expect(page.get_by_role("alert")).to_contain_text("authenticator app")
+    log_in(f"{totp(key, drift=1):06}")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Overview")
+
+
+def test_a_new_key_works_in_boto3_and_its_requests_show_up(page, store):
+    page.goto("/ui/access/")
+    freeze_and_check(page)
+    press(page, "Create access key", "link")
+    press(page, "Create access key")
+    s3 = boto3.client(
+        "s3",
+        endpoint_url=store.access.endpoint,
+        region_name="us-east-1",
+        aws_secret_access_key=page.get_by_label("Secret key").input_value(),
+        aws_access_key_id=page.get_by_label("Access key").input_value(),
+    )
+    s3.create_bucket(Bucket="new-key")
+    s3.put_object(Bucket="new-key", Key="a", Body=b"hello")
+    assert s3.get_object(Bucket="new-key", Key="a")["Body"].read() == b"hello"
+    with pytest.raises(ClientError, match="NoSuchKey"):
+        s3.get_object(Bucket="new-key", Key="absent-in-s3")
+    page.request.get("/api/v1/buckets/new-key/object-acl/absent-in-rest")
+
+    failures = "/ui/access/failures/"
+    wait_for(lambda: page.request.get(failures).text().count("absent-in-") == 2, "both failures")
+    for url in (failures, "/ui/"):
+        page.goto(url)
+        freeze_and_check(page)
+    assert page.evaluate("Object.keys(Chart.instances).length") >= 4
+
+
+def test_draining_a_drive(page, store, rest):
+    spare = store.home / "spare"
+    spare.mkdir()
+    number = rest("POST", "drives", json={"path": str(spare)}).json()["id"]
+    page.goto("/ui/cluster/")
+    drive = page.locator(f"#drive-{number}")
+    press(drive, "Drain")
+    confirm(page)
+    expect(page.get_by_role("status")).to_contain_text("is draining")
+    press(drive, "Remove")
+    confirm(page)
+    expect(page.get_by_role("status")).to_contain_text("is removed")
+    expect(drive).to_have_count(0)
+    freeze_and_check(page)
+
+
+def test_what_if_is_drawn_on_the_map(page):
+    page.goto("/ui/cluster/what-if/")
+    page.get_by_role("checkbox", name="Drive 1", exact=True).check()
+    press(page, "Simulate failure")
+    expect(page.locator("#drive-1")).to_contain_text("Assumed lost")
+    expect(page.get_by_text("Every object would stay readable")).to_be_visible()
+    freeze_and_check(page)
+
+
+def test_running_a_scheduled_job_now(page):
+    page.goto("/ui/jobs/")
+    freeze_and_check(page)
+    press(page, "Schedule", "link")
+    press(page.locator("#type-survey"), "Run now")
+    expect(page.get_by_role("status")).to_contain_text("Queued: survey")
+    freeze_and_check(page)

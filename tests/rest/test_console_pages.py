@@ -1,0 +1,188 @@
+"""The overview, jobs and access pages and the admin's forms, without a browser."""
+
+import csv
+from io import StringIO
+
+import pytest
+from django.contrib.auth.models import Permission, User
+from django.test import Client
+
+from buckets.models import Bucket
+from core.names import random_hex
+from dashboard.pages import logs
+from jobs.models import Job
+from objects.models import Version
+from tenants import audit
+from tenants.models import AccessKey, AccountUser, ConsoleAccount
+from tests.support.console import opened, save
+
+LISTS = ["", "tokens/", "users/", "accounts/", "audit/", "audit/?format=csv", "failures/"]
+FORMS = ["keys/new/", "tokens/new/", "users/new/", "accounts/new/"]
+
+
+def session(user=None, role="tenant_admin", **flags):
+    client = Client()
+    client.user = User.objects.create(username=random_hex(8), **flags)
+    if user:
+        ConsoleAccount.objects.create(login=client.user, user=user, role=role)
+    client.force_login(client.user, "django.contrib.auth.backends.ModelBackend")
+    return client
+
+
+@pytest.fixture
+def root(api):
+    return session(api.user, is_staff=True, is_superuser=True)
+
+
+def test_a_tenant_sees_nothing_of_another(site, api, other, root, bucket):
+    mine, foreign = session(api.user), other.new_bucket()
+    session(other.user)
+    api.s3("GET", f"/{bucket}/missing")
+    other.s3("GET", f"/{foreign}/missing")
+    site.flush_activity()
+    for path in LISTS + FORMS:
+        response = mine.get(f"/ui/access/{path}")
+        text = response.getvalue().decode()
+        assert response.status_code == 200
+        assert (bucket if "audit" in path or "fail" in path else api.tenant.name) in text
+        assert other.tenant.name not in text
+        assert foreign not in text
+        assert other.tenant.name in root.get(f"/ui/access/{path}").getvalue().decode()
+    overview = mine.get("/ui/").context
+    assert (overview["buckets"], overview["charts"][0]["summary"]) == (1, "1 in total")
+    assert "health" not in overview
+
+
+def test_a_tenant_cannot_change_another(api, other):
+    mine, key = session(api.user), other.user.keys.first().pk
+    assert mine.post("/ui/access/", {"do": "delete", "item": key}).status_code == 404
+    assert mine.post(f"/ui/access/keys/{key}/edit/", {"keep_s": 0}).status_code == 404
+    assert "valid choice" in mine.post("/ui/access/keys/new/", {"user": other.user.pk}).text
+
+
+@pytest.mark.parametrize(
+    ("role", "paths"),
+    [
+        ("tenant_admin", ["jobs", "jobs/schedule", "cluster", "cluster/what-if", "access/tenants"]),
+        ("tenant_user", ["access/audit", "access/failures", "access/accounts/new"]),
+    ],
+)
+def test_pages_need_their_role(api, role, paths):
+    client = session(api.user, role)
+    assert client.get("/ui/").status_code == 200
+    for path in paths:
+        assert (
+            client.get(f"/ui/{path}/").status_code == client.post(f"/ui/{path}/").status_code == 403
+        )
+
+
+def test_users_and_credentials_are_created_edited_and_deleted(api):
+    client = session(api.user)
+    save(client, "/ui/access/users/new/", name="app", allow=["read"])
+    user = api.tenant.users.get(name="app")
+    issued = save(
+        client,
+        "/ui/access/tokens/new/",
+        name="<i>",
+        user=user.pk,
+        scopes=["read"],
+        buckets="one, two",
+        expires=30,
+    )
+    listed = client.get("/ui/access/tokens/").text
+    assert issued.context["secrets"]["Token"] not in listed
+    assert "<i>" not in listed
+    assert user.tokens.get(expires_at__isnull=False).buckets == ["one", "two"]
+    edit = f"/ui/access/users/{user.pk}/edit/"
+    assert "Invalid JSON" in save(client, edit, policy="[" * 5000).text
+    save(client, edit, suspended="on")
+    assert api.tenant.users.get(suspended=True).policy == user.policy
+    client.post("/ui/access/users/", {"do": "delete", "item": user.pk})
+    assert not api.tenant.users.filter(name="app").exists()
+
+
+def test_the_export_is_filtered_complete_and_text(api, monkeypatch):
+    monkeypatch.setattr(logs, "EXPORT_BATCH", 2)
+    subjects = ["=1+1", "\t@SUM(A1)", "-2", "007", '+"é",\n=1']
+    for subject in subjects:
+        audit.record("ann", "odd", subject, tenant_id=api.tenant.id)
+    audit.record("ann", "odd", "for operators only")
+    response = session(api.user).get("/ui/access/audit/?format=csv&action=odd&until=9999-12-31")
+    rows = csv.DictReader(StringIO(response.getvalue().decode("utf-8-sig")))
+    assert [row["subject"] for row in rows] == [f"'{one}" for one in reversed(subjects)]
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "?range=x",
+        "jobs/?type=x",
+        "access/audit/?cursor=x",
+        "access/failures/?q=%00",
+        "cluster/what-if/?drive=x",
+    ],
+)
+def test_bad_parameters_are_refused(root, path):
+    assert root.get(f"/ui/{path}").status_code == 400
+
+
+def test_a_failed_job_is_reported_and_can_be_operated(root):
+    job = Job.objects.create(family="scrub", key="x", state="failed", last_error="Disk <error>")
+    assert "/ui/jobs/?state=failed" in root.get("/ui/").text
+    assert "Disk &lt;error&gt;" in root.get("/ui/jobs/?state=failed").text
+    for action, state in (("retry", "ready"), ("pause", "paused"), ("resume", "ready")):
+        root.post("/ui/jobs/", {"do": action, "job": job.pk})
+        assert Job.objects.get(pk=job.pk).state == state
+
+
+def test_the_admin_creates_a_tenant_with_a_user_key_and_bucket(root):
+    assert "Secret key" in save(root, "/admin/tenants/tenant/add/", name="acme").text
+    tenant = AccountUser.objects.get(tenant__name="acme").tenant
+    save(root, "/admin/tenants/accountuser/add/", tenant=tenant.pk, name="app")
+    user = tenant.users.get(name="app")
+    save(root, "/admin/tenants/accesskey/add/", user=user.pk)
+    rotated = root.post(
+        "/admin/tenants/accesskey/", {"action": "rotate", "_selected_action": user.keys.get().pk}
+    )
+    assert AccessKey.objects.get(user=user, enabled=True).pk in rotated.text
+    assert (
+        "errornote" in save(root, "/admin/buckets/bucket/add/", tenant=tenant.pk, name="a/acl").text
+    )
+    save(root, "/admin/buckets/bucket/add/", tenant=tenant.pk, name="acme-data")
+    assert tenant.buckets.get().name == "acme-data"
+
+
+def test_the_admin_configures_a_bucket(root, other):
+    bucket, target = other.new_bucket(), other.new_bucket("Enabled")
+    base = f"/admin/buckets/bucket/{Bucket.objects.get(name=bucket).pk}/configure"
+    stale = opened(root, f"{base}/lifecycle/")
+    for part, given, expected in (
+        ("versioning", {"enabled": "on"}, "Enabled"),
+        ("storage", {"ack": "strict"}, "strict"),
+        ("acl", {"canned": "public-read"}, "AllUsers"),
+        ("lifecycle", {"rules": '[{"prefix": "logs/", "expiration_days": 30}]'}, "logs/"),
+        ("replication", {"rules": f'[{{"destination": "arn:aws:s3:::{target}"}}]'}, target),
+    ):
+        for changes in (given, {}):
+            assert "Saved." in save(root, f"{base}/{part}/", **changes).text, part
+            assert expected in other.get(f"buckets/{bucket}/{part}").text
+    assert "has changed" in root.post(f"{base}/lifecycle/", stale).text
+    save(root, f"{base}/lifecycle/", rules="")
+    other.get(f"buckets/{bucket}/lifecycle", expect=404)
+
+
+def test_the_admin_shows_sizes_and_restores_a_version(root, api, versioned):
+    for body in (b"old", b"newer"):
+        api.put(f"buckets/{versioned}/objects/a", body)
+    assert "8\N{NO-BREAK SPACE}B" in root.get(f"/admin/buckets/bucket/?q={versioned}").text
+    old = Version.objects.get(bucket__name=versioned, size=3)
+    root.post("/admin/objects/version/", {"action": "restore", "_selected_action": old.pk})
+    assert api.get(f"buckets/{versioned}/objects/a").getvalue() == b"old"
+
+
+def test_only_superusers_create_credentials_or_configure_buckets(bucket):
+    staff = session(is_staff=True)
+    staff.user.user_permissions.set(Permission.objects.all())
+    acl = f"buckets/bucket/{Bucket.objects.get(name=bucket).pk}/configure/acl/"
+    for path in ("tenants/accesskey/add/", acl):
+        assert staff.post(f"/admin/{path}").status_code == 403
