@@ -83,3 +83,9 @@ def action(
 ) -> dict[str, Any]:
     """A button that posts `values`, after asking the question in `confirm`."""
     return {"label": label, "url": url, "confirm": confirm, "style": style, "pairs": values.items()}
+
+
+@register.filter
+def heading(field: forms.BoundField) -> str:
+    """What the form's `headings` puts above this field."""
+    return str(getattr(field.form, "headings", {}).get(field.name, ""))

@@ -126,6 +126,17 @@ async def resume(
     return _with_urls(upload, found, endpoint, expires_s)
 
 
+async def authorize_part(
+    store: Store, who: Requester, upload_id: str, number: int
+) -> tuple[Progress, Found]:
+    """For a part that arrives without a presigned URL. The progress lists no parts."""
+    upload, found = await _locate(store, who, upload_id)
+    authorization.require(found, who.client, "s3:PutObject", upload.key)
+    if not 1 <= number <= upload.total_parts:
+        raise InvalidArgument(f"This upload has the parts 1 to {upload.total_parts}.")
+    return upload, found
+
+
 async def complete(store: Store, who: Requester, upload_id: str) -> Written:
     """Create the object once every part is there. Safe to repeat."""
     upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
@@ -150,9 +161,7 @@ async def abort(store: Store, who: Requester, upload_id: str) -> None:
     await multipart.abort(store, found, upload.key, upload.s3_upload_id)
 
 
-async def _load(
-    store: Store, who: Requester, upload_id: str, action: str
-) -> tuple[Progress, Found]:
+async def _locate(store: Store, who: Requester, upload_id: str) -> tuple[Progress, Found]:
     match = _ID.fullmatch(upload_id)
     if match is None or int(match[2]) > int(match[3]) * MAX_PARTS:
         raise NoSuchUpload()
@@ -161,13 +170,24 @@ async def _load(
     found = await authorization.look_up(store, who.credential, bucket)
     if found.bucket is None:
         raise NoSuchUpload()
-    await authorization.require_on_upload(store, found, who.client, action, key, match[1])
+    return Progress(found.bucket.name, key, match[1], int(match[2]), int(match[3])), found
+
+
+async def _load(
+    store: Store, who: Requester, upload_id: str, action: str
+) -> tuple[Progress, Found]:
+    upload, found = await _locate(store, who, upload_id)
+    assert found.bucket is not None
+    key, row_id = upload.key, wire.upload_id(upload.s3_upload_id)
+    await authorization.require_on_upload(
+        store, found, who.client, action, key, upload.s3_upload_id
+    )
     # Parts first: completing an upload removes them.
     parts = await queries.parts_after(store.lanes, row_id, 0, MAX_PARTS)
     row = await queries.upload(store.lanes, row_id, found.bucket.id, key)
     if row is None:
         raise NoSuchUpload()
-    upload = Progress(found.bucket.name, key, match[1], int(match[2]), int(match[3]), row.state)
+    upload.state = row.state
     listed = row.completed or [
         (part.number, part.etag) for part in parts if part.size == upload.size_of(part.number)
     ]

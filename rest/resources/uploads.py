@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+from django.http import HttpResponse
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from core.errors import InvalidArgument
+from core.io.streams import Body
 from objects.ingest.draft import Draft
 from objects.services import (
     concurrent_upload,
+    multipart,
 )
+from objects.store import Store
+from objects.validation import content_md5
+from rest import transfers
 from rest.fields import HeaderValue, Key, url_lifetime
+from rest.object_headers import options_of
 from rest.resources.presign import s3_endpoint
 from rest.router import route
 from rest.serializers import Shape, Text
@@ -108,6 +116,31 @@ class UploadView(DataView):
         """Abort an upload and discard its parts."""
         call(concurrent_upload.abort, self.requester, upload_id)
         return Response(status=204)
+
+
+@route("uploads/<str:upload_id>/parts/<int:part_number>")
+class UploadPartView(DataView):
+    streams_body = True
+
+    @extend_schema(request={"application/octet-stream": bytes}, responses={204: None})
+    def put(self, request: Request, upload_id: str, part_number: int) -> HttpResponse:
+        """Store a part through the console port, instead of its presigned URL."""
+        upload, found = call(
+            concurrent_upload.authorize_part, self.requester, upload_id, part_number
+        )
+        sent = transfers.headers_of(request)
+        options_of(sent, ())
+        size, draft = upload.size_of(part_number), Draft(content_md5=content_md5(sent))
+
+        async def store_part(store: Store, body: Body) -> HttpResponse:
+            if body.length != size:
+                raise InvalidArgument(f"Part {part_number} must have {size} bytes.")
+            await multipart.upload_part(
+                store, found, upload.key, upload.s3_upload_id, part_number, body, draft
+            )
+            return HttpResponse(status=204)
+
+        return transfers.receive(request, store_part)
 
 
 @route("uploads/<str:upload_id>/resume")

@@ -66,6 +66,7 @@ def values(api, versioned):
         "account_id": str(
             ConsoleAccount.objects.create(login=login, user=api.user, role="tenant_user").id
         ),
+        "part_number": 1,
         "upload_id": api.post("uploads", target | {"total_size": 1}).json()["upload_id"],
         "batch_id": api.post("batch", prefix).json()["id"],
         "job_id": str(new_id()),

@@ -55,10 +55,16 @@
     if (document.getElementById("confirm")?.open) event.preventDefault();
   });
 
+  const clearError = () => document.getElementById("request-error")?.remove();
+  document.addEventListener("htmx:afterSwap", clearError);
   const showError = (textContent) => {
     const alert = document.createElement("div");
     Object.assign(alert, { className: "alert alert-danger", textContent });
-    document.getElementById("messages").replaceChildren(alert);
+    alert.classList.add("sticky-top");
+    alert.role = "alert";
+    alert.id = "request-error";
+    clearError();
+    document.getElementById("messages").after(alert);
   };
   document.addEventListener("htmx:sendError", () => showError("The console did not answer."));
   document.addEventListener("htmx:responseError", ({ detail: { xhr } }) => {

@@ -1,0 +1,1 @@
+"""The pages of buckets, their objects and their settings."""

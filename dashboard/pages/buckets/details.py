@@ -1,0 +1,156 @@
+"""One object: its preview, properties, tags, versions and share links."""
+
+from __future__ import annotations
+
+from email.utils import parsedate_to_datetime
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+
+from core.errors import (
+    InvalidObjectState,
+    NoSuchKey,
+    StoreError,
+)
+from dashboard.pages.buckets.base import BucketPage, folder_of
+from dashboard.pages.buckets.downloads import MEDIA, media_type
+from dashboard.pages.buckets.fields import (
+    TagsField,
+)
+from dashboard.router import page
+from dashboard.views import describe_error, errors_into
+from rest.configuration import Json
+from rest.fields import HeaderValue
+
+TEXT_BYTES = 64 << 10
+IMAGE_BYTES = 32 << 20
+_METADATA = "x-amz-meta-"
+_PROPERTIES = {
+    "content-type": "Type",
+    "x-amz-storage-class": "Storage class",
+    "etag": "ETag",
+    "x-amz-version-id": "Version",
+    "content-encoding": "Encoding",
+    "content-language": "Language",
+    "content-disposition": "Disposition",
+    "x-amz-replication-status": "Replication",
+}
+
+
+class TagsForm(forms.Form):
+    tags = TagsField(required=False)
+
+
+@page("buckets/<str:bucket>/object/", "bucket_object")
+class ObjectView(BucketPage):
+    def get(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        if at := request.GET.get("at"):
+            version = self._read("HEAD", at=at)["x-amz-version-id"]
+            return self.redirect(self.url("object", key=self.key, version=version))
+        return self._page()
+
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        """Save the tags."""
+        form = TagsForm(request.POST)
+        if form.is_valid():
+            with errors_into(form):
+                self.api.put(
+                    f"{self.resource}/object-tags/{self.key}",
+                    form.cleaned_data,
+                    versionId=self.version,
+                )
+                return self.done("Saved the tags.")
+        return self._page(form)
+
+    def _page(self, form: TagsForm | None = None) -> HttpResponse:
+        versions = self.if_allowed("versions", key=self.key, cursor=self.cursor, limit=20)
+        folder = folder_of(self.key)
+        context = {
+            "title": self.key.removeprefix(folder),
+            "folder": folder,
+            "crumbs": self.crumbs(folder),
+            "versions": versions,
+        }
+        try:
+            context |= self._properties()
+        except NoSuchKey:
+            if not (versions and versions["results"]):
+                raise
+            return self.show("object", deleted=True, **context)
+        tags = self.if_allowed(f"object-tags/{self.key}", versionId=self.version)
+        return self.show("object", form=form or (tags and TagsForm(initial=tags)), **context)
+
+    def _properties(self) -> Json:
+        decode = HeaderValue().to_representation
+        headers = {name.lower(): decode(value) for name, value in self._read("HEAD").items()}
+        size, restore = int(headers["content-length"]), headers.get("x-amz-restore", "")
+        return {
+            "size": size,
+            "modified": parsedate_to_datetime(headers["last-modified"]),
+            "properties": [
+                (label, headers[name]) for name, label in _PROPERTIES.items() if name in headers
+            ],
+            "metadata": [
+                (name.removeprefix(_METADATA), value)
+                for name, value in headers.items()
+                if name.startswith(_METADATA)
+            ],
+            "restoring": '"true"' in restore,
+            "restored_until": restore.partition("expiry-date=")[2].strip('"'),
+            "preview": self._preview(media_type(self.key, headers["content-type"]), size),
+        }
+
+    def _preview(self, kind: str, size: int) -> Json:
+        try:
+            start = self._read("GET", f"bytes=0-{TEXT_BYTES - 1}" if size else None).content
+        except InvalidObjectState:
+            return {"kind": "archived"}
+        except StoreError as error:
+            # The shards and versions matter most when the data cannot be read.
+            return {"kind": "error", "text": describe_error(error)[1]}
+        if MEDIA.fullmatch(kind):
+            element = kind.partition("/")[0]
+            return {} if element == "image" and size > IMAGE_BYTES else {"kind": element}
+        text = start.decode(
+            "utf-16" if start[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace"
+        )
+        if not text or "\0" in text or text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10:
+            return {}
+        return {"kind": "text", "text": text, "cut_at": TEXT_BYTES if size > TEXT_BYTES else None}
+
+    def _read(self, method: str, span: str | None = None, at: str | None = None) -> Any:
+        path, query = f"{self.resource}/objects/{self.key}", {"versionId": self.version, "at": at}
+        return self.api.send(method, path, query=query, headers={"Range": span})
+
+
+class ObjectAction(BucketPage):
+    @property
+    def target(self) -> Json:
+        return {"key": self.key} | ({"version_id": self.version} if self.version else {})
+
+
+@page("buckets/<str:bucket>/object/restore/", "bucket_restore_version")
+class RestoreVersionView(ObjectAction):
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        self.api.post(f"{self.resource}/versions/restore", self.target)
+        return self.done("Restored as the current version.", self.url("object", key=self.key))
+
+
+@page("buckets/<str:bucket>/object/unarchive/", "bucket_unarchive")
+class UnarchiveView(ObjectAction):
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        days = request.POST.get("days") or None
+        self.api.post(f"{self.resource}/archive/restore", self.target | {"days": days})
+        return self.done(
+            "Requested the restore.", self.url("object", key=self.key, version=self.version)
+        )
+
+
+@page("buckets/<str:bucket>/object/share/", "bucket_share")
+class ShareView(ObjectAction):
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        wanted = self.target | {"bucket": bucket, "expires": request.POST.get("expires")}
+        return self.render(
+            "dashboard/buckets/share.html", {"link": self.api.post("presign", wanted)}
+        )

@@ -1,0 +1,106 @@
+"""Listing, creating and deleting buckets."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django import forms
+from django.contrib import messages
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from buckets.configuration.bucket import BucketConfiguration
+from buckets.models import Bucket
+from core.errors import (
+    AccessDenied,
+    InvalidArgument,
+)
+from core.names import is_bucket_name
+from dashboard.pages.buckets.base import BucketPage
+from dashboard.pages.buckets.fields import (
+    flag,
+)
+from dashboard.router import page
+from dashboard.views import PageView, errors_into
+from objects.services import usage
+from rest.configuration import Json
+from tenants.models import Role
+
+NAME_RULE = (
+    "Use 3 to 63 lower-case letters, digits, dots and hyphens, with a letter or digit at each end."
+)
+
+
+class BucketForm(forms.Form):
+    name = forms.CharField(help_text=NAME_RULE, widget=forms.TextInput({"autofocus": True}))
+    versioning = flag("Keep versions", help_text="Lets you undo deletes and overwrites.")
+
+    def clean_name(self) -> str:
+        name: str = self.cleaned_data["name"]
+        if not is_bucket_name(name):
+            raise forms.ValidationError("This is not a valid bucket name.")
+        return name
+
+
+@page("buckets/", "buckets")
+class BucketListView(PageView):
+    role = Role.TENANT_USER
+    section = "buckets"
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        prefix = request.GET.get("q", "").strip().lower()
+        try:
+            listed = self.api.get("buckets", prefix=prefix, cursor=self.cursor, limit=50)
+        except AccessDenied:
+            if is_bucket_name(prefix):
+                return self.redirect(reverse("ui:bucket_objects", args=[prefix]))
+            return self.render("dashboard/buckets/index.html", {"denied": True})
+        # Listing buckets does not entitle a user to their sizes and settings.
+        detailed = Role.TENANT_ADMIN in self.identity.roles
+        if detailed:
+            self._add_details({UUID(row["id"]): row for row in listed["results"]})
+        return self.render("dashboard/buckets/index.html", {**listed, "detailed": detailed})
+
+    def _add_details(self, rows: dict[UUID, Json]) -> None:
+        totals = usage.of_buckets(rows)
+        for bucket in Bucket.objects.filter(id__in=rows).prefetch_related("documents"):
+            stored = {document.kind: document.body for document in bucket.documents.all()}
+            parsed = BucketConfiguration(
+                bucket.name, self.tenant.canonical_id, stored, bucket.legacy_acls
+            )
+            rows[bucket.id].update(
+                stored=bucket, usage=totals[bucket.id], is_public=parsed.is_public
+            )
+
+
+@page("new-bucket/", "new_bucket")
+class NewBucketView(PageView):
+    role = Role.TENANT_USER
+    section = "buckets"
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        return self.render("dashboard/buckets/new.html", {"form": BucketForm()})
+
+    def post(self, request: HttpRequest) -> HttpResponse:
+        form = BucketForm(request.POST)
+        if form.is_valid():
+            with errors_into(form):
+                return self._create(**form.cleaned_data)
+        return self.render("dashboard/buckets/new.html", {"form": form})
+
+    def _create(self, name: str, versioning: bool) -> HttpResponse:
+        if self.api.send("PUT", f"buckets/{name}").status_code != 201:
+            raise InvalidArgument(f"You already have a bucket named {name}.")
+        if versioning:
+            try:
+                self.api.put(f"buckets/{name}/versioning", {"enabled": True})
+            except AccessDenied:
+                messages.warning(self.request, "Versioning is off: you may not enable it.")
+        return self.done(f"Created {name}.", reverse("ui:bucket_objects", args=[name]))
+
+
+@page("buckets/<str:bucket>/remove/", "bucket_remove")
+class RemoveBucketView(BucketPage):
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        self.api.delete(self.resource)
+        return self.done(f"Deleted the bucket {bucket}.", reverse("ui:buckets"))

@@ -1,0 +1,148 @@
+"""A bucket's lifecycle rules. A rule is saved only after its dry run has been shown."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from typing import Any
+
+from django import forms
+
+from buckets import control
+from buckets.storage_classes import STANDARD
+from core.errors import (
+    InvalidArgument,
+)
+from core.wording import counted
+from dashboard.pages.buckets.base import BucketPage
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.fields import (
+    TagsField,
+    choices,
+    date_field,
+    exact_text,
+    flag,
+    number,
+)
+from dashboard.router import page
+from rest.configuration import Json
+
+_TRANSITIONS = {"transitions": "objects", "noncurrent_transitions": "old versions"}
+_EFFECTS = {
+    "expire": "Delete objects",
+    "expire_noncurrent": "Delete old versions",
+    "expire_marker": "Remove delete markers",
+    "abort_upload": "Abort uploads",
+    "transition": "Move objects to",
+    "transition_noncurrent": "Move old versions to",
+}
+_ACTIONS = {
+    "expiration_days": "Delete after {} days",
+    "expiration_date": "Delete from {}",
+    "noncurrent_days": "Delete old versions after {} days",
+    "noncurrent_keep_newer": "Keep {} old versions",
+    "abort_uploads_days": "Abort uploads after {} days",
+    "expire_delete_markers": "Remove lone delete markers",
+}
+
+
+class LifecycleForm(SettingsForm):
+    part = "lifecycle"
+
+    id = exact_text("Name")
+    enabled = flag("Enabled", initial=True)
+    prefix: Any = exact_text("Prefix", help_text="Leave it empty for the whole bucket.")
+    size_greater_than = number("Larger than (bytes)", 0)
+    size_less_than = number("Smaller than (bytes)")
+    tags = TagsField(label="With these tags", required=False)
+    expiration_days = number("Delete objects after (days)")
+    expiration_date = date_field("Or delete them from")
+    abort_uploads_days = number("Abort unfinished uploads after (days)")
+    noncurrent_days = number("Delete old versions after (days)")
+    noncurrent_keep_newer = number("Old versions to keep")
+    expire_delete_markers = flag("Remove delete markers that hide no version")
+
+    # The heading above a field.
+    headings = {
+        "prefix": "Which objects",
+        "expiration_days": "Expiration",
+        "transitions-0-storage_class": "Transitions",
+    }
+
+    def prepare(self, view: BucketPage) -> None:
+        """Add a row of fields for each transition, and an empty row of each kind."""
+        classes = [name for name in control.get(view.bucket).storage_classes if name != STANDARD]
+        for kind, noun in _TRANSITIONS.items():
+            for index, stored in enumerate([*self.initial.get(kind, ()), {}]):
+                row: dict[str, forms.Field] = {
+                    "storage_class": forms.ChoiceField(
+                        label=f"Move {noun} to",
+                        required=False,
+                        choices=choices(classes, "Do not move"),
+                    ),
+                    "days": number("After (days)", 0),
+                }
+                if kind == "transitions":
+                    row["on_date"] = date_field("Or from")
+                else:
+                    row["keep_newer"] = number("Except the newest")
+                for name, field in row.items():
+                    field.initial = stored.get(name)
+                    self.fields[f"{kind}-{index}-{name}"] = field
+
+    def document(self) -> Json:
+        rule = super().document()
+        if not rule["expire_delete_markers"]:
+            del rule["expire_delete_markers"]
+        rows: dict[tuple[str, str], Json] = {}
+        for field in [name for name in rule if "-" in name]:
+            kind, index, name = field.split("-")
+            rows.setdefault((kind, index), {})[name] = rule.pop(field)
+        for (kind, _), row in rows.items():
+            if "storage_class" in row:
+                rule.setdefault(kind, []).append(row)
+        if not _actions(rule):
+            raise InvalidArgument("Choose at least one expiration or transition.")
+        return rule
+
+
+def _actions(rule: Json) -> str:
+    phrases = [
+        f"Move {noun} to {one['storage_class']} "
+        + (
+            f"from {one['on_date']}"
+            if one.get("on_date")
+            else f"after {counted(one.get('days', 0), 'day')}"
+        )
+        for kind, noun in _TRANSITIONS.items()
+        for one in rule.get(kind, ())
+    ]
+    for name, phrase in _ACTIONS.items():
+        if value := rule.get(name):
+            phrases.append(phrase.format(value).replace(" 1 days", " 1 day"))
+    return ". ".join(phrases)
+
+
+@page("buckets/<str:bucket>/lifecycle/", "bucket_lifecycle")
+class LifecycleView(RulesPage):
+    tab = "lifecycle"
+    rule_form = LifecycleForm
+    editor_template = "lifecycle_rule"
+    columns = ("Name", "Applies to", "Actions")
+    advice = "Delete or archive objects as they age. You see a rule's effect before it is saved."
+
+    def cells(self, rule: Json) -> Sequence[str]:
+        return rule["id"], scope_of(rule), _actions(rule)
+
+    def review(self, rule: Json) -> Json:
+        digest = hashlib.sha256(repr(rule).encode()).hexdigest()
+        if self.request.POST.get("previewed") == digest:
+            return {}
+        dry_run = self.api.post(f"{self.resource}/lifecycle/dry-run", {"rules": [rule]})
+        for line in dry_run["actions"]:
+            line["action"] = _EFFECTS[line["action"]]
+        return {
+            "dry_run": dry_run,
+            "digest": digest,
+            "summary": f"{scope_of(rule)}: {_actions(rule)}.",
+        }

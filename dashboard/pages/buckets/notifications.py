@@ -1,0 +1,52 @@
+"""A bucket's notification rules."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from django import forms
+from django.db.models import Q
+
+from buckets.configuration.notifications import PATTERNS
+from dashboard.pages.buckets.base import BucketPage
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.fields import (
+    choices,
+    exact_text,
+)
+from dashboard.router import page
+from events.models import EventTarget
+from rest.configuration import Json
+
+
+class NotificationForm(SettingsForm):
+    part = "notifications"
+
+    id = exact_text("Name")
+    target = forms.ChoiceField()
+    prefix: Any = exact_text("Prefix")
+    suffix = exact_text("Suffix")
+    events = forms.MultipleChoiceField(
+        choices=[(pattern, pattern.removeprefix("s3:")) for pattern in PATTERNS],
+        widget=forms.CheckboxSelectMultiple({"class": "columns"}),
+        initial=["s3:ObjectCreated:*"],
+    )
+
+    def prepare(self, view: BucketPage) -> None:
+        targets = EventTarget.objects.filter(Q(tenant=None) | Q(tenant=view.tenant))
+        self.fields["target"] = forms.ChoiceField(
+            choices=choices(sorted(targets.values_list("name", flat=True)), "Choose a target"),
+            help_text="An operator adds targets with the command objstore events.",
+        )
+
+
+@page("buckets/<str:bucket>/notifications/", "bucket_notifications")
+class NotificationsView(RulesPage):
+    tab = "notifications"
+    rule_form = NotificationForm
+    columns = ("Name", "Applies to", "Events", "Target")
+    advice = "Send an event to a webhook, a Redis stream or a Celery task when objects change."
+
+    def cells(self, rule: Json) -> Sequence[str]:
+        return rule["id"], scope_of(rule), ", ".join(rule["events"]), rule["target"]

@@ -1,0 +1,81 @@
+"""A bucket's replication rules, with the lag and failures of each destination."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from django import forms
+from django.db.models import Q
+from django.http import HttpRequest, HttpResponse
+
+from buckets.configuration.replication import parse_destination
+from dashboard.pages.buckets.base import BucketPage
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.fields import (
+    TagsField,
+    choices,
+    exact_text,
+    flag,
+    number,
+)
+from dashboard.router import page
+from replication.models import Remote
+from rest.configuration import Json
+
+
+class ReplicationForm(SettingsForm):
+    part = "replication"
+
+    id = exact_text("Name")
+    remote = forms.ChoiceField()
+    bucket = forms.CharField(label="Destination bucket", help_text="It must keep versions.")
+    prefix: Any = exact_text("Prefix")
+    priority = number("Priority", 0, help_text="The highest matching rule applies.")
+    storage_class = forms.CharField(label="Storage class of replicas", required=False)
+    tags = TagsField(label="Only objects with these tags", required=False)
+    existing_objects = flag("Also send existing objects")
+    delete_markers = flag("Replicate deletes")
+    version_deletes = flag("Replicate permanent deletes of versions")
+    enabled = flag("Enabled", initial=True)
+
+    def prepare(self, view: BucketPage) -> None:
+        remotes = Remote.objects.filter(Q(tenant=None) | Q(tenant=view.tenant))
+        self.fields["remote"] = forms.ChoiceField(
+            required=False,
+            choices=choices(sorted(remotes.values_list("name", flat=True)), "This deployment"),
+            help_text="An operator adds remotes with objstore remote add.",
+        )
+        if destination := self.initial.get("destination"):
+            self.initial["remote"], self.initial["bucket"] = parse_destination(destination)
+
+    def document(self) -> Json:
+        rule = super().document()
+        service = f"objstore:s3:{rule.pop('remote')}" if "remote" in rule else "aws:s3:"
+        rule["destination"] = f"arn:{service}::{rule.pop('bucket')}"
+        return rule
+
+
+@page("buckets/<str:bucket>/replication/", "bucket_replication")
+class ReplicationView(RulesPage):
+    tab = template = "replication"
+    rule_form = ReplicationForm
+    columns = ("Name", "Applies to", "Destination")
+    advice = "Copy new versions to another bucket, region or S3 server. This needs versioning."
+
+    def cells(self, rule: Json) -> Sequence[str]:
+        remote, bucket = parse_destination(rule["destination"])
+        return rule["id"], scope_of(rule), f"{bucket} at {remote}" if remote else bucket
+
+    def context(self) -> Json:
+        return super().context() | {
+            "links": self.if_allowed("replication/status"),
+            "failures": self.if_allowed("replication/failures", cursor=self.cursor, limit=20),
+        }
+
+
+@page("buckets/<str:bucket>/replication/compare/", "bucket_compare")
+class CompareView(BucketPage):
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        self.api.post(f"{self.resource}/replication/verify", {"repair": "repair" in request.POST})
+        return self.done("The comparison is queued.", self.url("replication"))

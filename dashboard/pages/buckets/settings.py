@@ -1,0 +1,60 @@
+"""A bucket's versioning, storage policy and tags."""
+
+from __future__ import annotations
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+
+from buckets.models import FAST, STRICT
+from dashboard.pages.buckets.base import BucketPage
+from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
+from dashboard.pages.buckets.fields import (
+    TagsField,
+    choices,
+    flag,
+    number,
+)
+from dashboard.router import page
+
+
+class VersioningForm(SettingsForm):
+    part, title = "versioning", "Versioning"
+
+    enabled = flag("Keep versions", help_text="Turning this off keeps the versions that exist.")
+    max_versions = number(
+        "Versions to keep per object", help_text="Older ones are deleted permanently."
+    )
+    retention_days = number("Days to keep old versions", help_text="Leave both empty to keep all.")
+
+
+class StorageForm(SettingsForm):
+    part, title = "storage", "Storage"
+    operators_only = True
+
+    storage_policy = forms.CharField(
+        help_text="For new objects. ec-6-3 is 6 data and 3 parity shards; rep-3 is 3 copies."
+    )
+    ack = forms.ChoiceField(
+        label="Write quorum",
+        choices=choices([FAST, STRICT]),
+        help_text="With strict, a write waits for more drives.",
+    )
+
+
+class BucketTagsForm(SettingsForm):
+    part, title = "tags", "Bucket tags"
+
+    tags = TagsField(required=False)
+
+
+@page("buckets/<str:bucket>/settings/", "bucket_settings")
+class GeneralSettingsView(SettingsPage):
+    tab = template = "settings"
+    cards = (VersioningForm, StorageForm, BucketTagsForm)
+
+
+@page("buckets/<str:bucket>/reencode/", "bucket_reencode")
+class ReencodeView(BucketPage):
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        self.api.post(f"{self.resource}/reencode")
+        return self.done("Re-encoding is queued. Follow it under Jobs.", self.url("settings"))
