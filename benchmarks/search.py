@@ -31,7 +31,7 @@ REQUESTS = {
     "tag": "search?tag=project=rare",
     "metadata": "search?metadata=author=rare",
 }
-_FILL = f"""
+FILL = f"""
 INSERT INTO version (id, bucket_id, key, rank, is_latest, is_marker, is_null, size, etag, headers,
                      metadata, tags, storage_class, storage_policy, lock_hold, last_modified)
 SELECT gen_random_uuid(), (SELECT id FROM bucket WHERE name = 'search'),
@@ -79,7 +79,7 @@ def main() -> int:
         _send(credentials, "", "PUT")
         for span in ((1, tenth), (tenth + 1, options.keys)):
             with listing_fill.unvacuumed(database):
-                database.execute(_FILL, span)
+                database.execute(FILL, span)
                 listing_fill.rest(database)
             rounds.append(_median_ms(credentials, options.repeat))
     small, large = rounds

@@ -64,7 +64,9 @@ def test_a_new_bucket_takes_a_dropped_folder_and_a_large_file(page, rest, tmp_pa
     assert {name: archive.read(name) for name in archive.namelist()} == small
 
 
-def test_uploads_ask_before_replacing_and_can_be_retried_and_cancelled(page, rest, bucket, tmp_path, console_errors):
+def test_uploads_ask_before_replacing_and_can_be_retried_and_cancelled(
+    page, rest, bucket, tmp_path, console_errors
+):
     rest("PUT", f"buckets/{bucket}/objects/a", data=b"old")
     (tmp_path / "a").write_bytes(b"new")
     (tmp_path / "b").write_bytes(bytes(17 << 20))
@@ -89,7 +91,12 @@ def test_uploads_ask_before_replacing_and_can_be_retried_and_cancelled(page, res
 def test_an_object_is_previewed_restored_undeleted_and_shared(page, rest, bucket):
     rest("PUT", f"buckets/{bucket}/versioning", json={"enabled": True})
     for text in ("first draft", "second draft"):
-        rest("PUT", f"buckets/{bucket}/objects/a.txt", data=text, headers={"Content-Type": "text/plain"})
+        rest(
+            "PUT",
+            f"buckets/{bucket}/objects/a.txt",
+            data=text,
+            headers={"Content-Type": "text/plain"},
+        )
     page.goto(f"/ui/buckets/{bucket}/")
     page.get_by_label("Select all").check()
     press(page, "Delete")

@@ -79,6 +79,7 @@ def test_no_route_shows_or_changes_what_belongs_to_others(api, other, versioned,
 def test_only_an_operator_switches_tenant(api, other, operator, bucket):
     for who, sees in ((other, False), (operator, True)):
         client = logged_in(who)
+        assert client.get(f"/ui/buckets/{bucket}/").status_code == (200 if sees else 403)
         client.post("/ui/switch-tenant/", {"tenant": api.tenant.name})
         assert (bucket in client.get("/ui/buckets/").text) == sees
 

@@ -80,7 +80,7 @@ class AclView(RulesPage):
     rule_form = GrantForm
     cards = (PublicAccessForm, OwnershipForm)
     columns = ("Grantee", "Permission")
-    advice = "The ACL opens this bucket to other tenants. To let them read objects, use a policy."
+    advice = "ACL grants can let others list or write. To let them read objects, use a policy."
 
     def cells(self, rule: Json) -> Sequence[str]:
         name = GROUPS.get(rule["grantee"]) or rule["display_name"] or rule["grantee"]

@@ -10,10 +10,12 @@ from django.http import HttpResponse
 from django.urls import reverse
 from django.utils.http import urlencode
 
+from buckets.models import Bucket
 from core.errors import (
     AccessDenied,
     InvalidArgument,
 )
+from core.names import is_bucket_name
 from dashboard.views import PageView
 from rest.configuration import Json
 from tenants.models import Role
@@ -43,6 +45,14 @@ class BucketPage(PageView):
     @property
     def bucket(self) -> str:
         return str(self.kwargs["bucket"])
+
+    @cached_property
+    def chosen_tenant(self) -> str | None:
+        """An operator acts for the bucket's owner, so that a link to any bucket works."""
+        if not (self.identity.is_operator and is_bucket_name(self.bucket)):
+            return None
+        owners = Bucket.objects.filter(name=self.bucket).values_list("tenant__name", flat=True)
+        return owners.first()
 
     @property
     def resource(self) -> str:

@@ -21,7 +21,7 @@ from rest.configuration import Json
 class CorsForm(SettingsForm):
     part = "cors"
 
-    allowed_origins = LinesField(help_text="One per line, such as https://example.com, or *.")
+    allowed_origins = LinesField(help_text="One per line: * or https://example.com")
     allowed_headers = LinesField(required=False, help_text="That pages may send, or *.")
     expose_headers = LinesField(required=False, help_text="That pages may read, such as ETag.")
     allowed_methods = forms.MultipleChoiceField(

@@ -57,7 +57,7 @@ class LifecycleForm(SettingsForm):
     tags = TagsField(label="With these tags", required=False)
     expiration_days = number("Delete objects after (days)")
     expiration_date = date_field("Or delete them from")
-    abort_uploads_days = number("Abort unfinished uploads after (days)")
+    abort_uploads_days = number("Abort uploads after (days)")
     noncurrent_days = number("Delete old versions after (days)")
     noncurrent_keep_newer = number("Old versions to keep")
     expire_delete_markers = flag("Remove delete markers that hide no version")
@@ -73,7 +73,8 @@ class LifecycleForm(SettingsForm):
         """Add a row of fields for each transition, and an empty row of each kind."""
         classes = [name for name in control.get(view.bucket).storage_classes if name != STANDARD]
         for kind, noun in _TRANSITIONS.items():
-            for index, stored in enumerate([*self.initial.get(kind, ()), {}]):
+            transitions: list[Json] = [*self.initial.get(kind, ()), {}]
+            for index, stored in enumerate(transitions):
                 row: dict[str, forms.Field] = {
                     "storage_class": forms.ChoiceField(
                         label=f"Move {noun} to",

@@ -33,6 +33,8 @@ class NotificationForm(SettingsForm):
         initial=["s3:ObjectCreated:*"],
     )
 
+    headings = {"prefix": "Which objects and events"}
+
     def prepare(self, view: BucketPage) -> None:
         targets = EventTarget.objects.filter(Q(tenant=None) | Q(tenant=view.tenant))
         self.fields["target"] = forms.ChoiceField(
