@@ -59,7 +59,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
     Files that keep whole clusters busy go first, so that the last minutes have both workers.
     """
-    items.sort(key=lambda item: item.path.parent not in _LONG)
+    # Browser tests stay together, because they share one store.
+    items.sort(key=lambda item: (item.path.parent.name != "browser", item.path.parent not in _LONG))
     for item in items:
         marker = item.get_closest_marker("django_db")
         if "transactional_db" in getattr(item, "fixturenames", ()) or (

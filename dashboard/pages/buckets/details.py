@@ -84,6 +84,9 @@ class ObjectView(BucketPage):
     def _properties(self) -> Json:
         decode = HeaderValue().to_representation
         headers = {name.lower(): decode(value) for name, value in self._read("HEAD").items()}
+        headers["etag"] = headers["etag"].strip('"')
+        if headers["x-amz-version-id"] == "null":
+            del headers["x-amz-version-id"]
         size, restore = int(headers["content-length"]), headers.get("x-amz-restore", "")
         return {
             "size": size,
