@@ -85,7 +85,7 @@ class AccessKeyAdmin(ServiceAdmin, tenants.AccessKeyAdmin):
 @admin.register(Bucket)
 class BucketAdmin(ServiceAdmin, buckets.BucketAdmin):
     resource, new_form = "buckets", NewBucketForm
-    list_display = ("name", "tenant", "size", "contents", "versioning", "storage_policy")
+    list_display = ("name", "tenant", "size", "contents", "versioning", "storage_policy", "ack")
     readonly_fields = ("size", "contents")
     change_form_template = "admin/bucket.html"
 
