@@ -12,6 +12,7 @@ lost raises `psycopg.OperationalError` without one.
 from __future__ import annotations
 
 import asyncio
+import select
 from collections.abc import Sequence
 from typing import Any
 
@@ -63,16 +64,22 @@ class Prepared:
         done: asyncio.Future[None] = loop.create_future()
         results: list[Any] = []
 
+        def is_complete() -> bool:
+            pgconn.consume_input()
+            while not pgconn.is_busy():
+                if (result := pgconn.get_result()) is None:
+                    return True
+                results.append(result)
+            return False
+
         def readable() -> None:
             try:
-                pgconn.consume_input()
-                while not pgconn.is_busy():
-                    result = pgconn.get_result()
-                    if result is None:
-                        if not done.done():
-                            done.set_result(None)
+                # After a reset, uvloop calls this only once, though data may precede the error.
+                while not is_complete():
+                    if not _has_event(socket):
                         return
-                    results.append(result)
+                if not done.done():
+                    done.set_result(None)
             except psycopg.OperationalError as why:
                 if not done.done():
                     done.set_exception(why)
@@ -98,6 +105,12 @@ class Prepared:
         if not results:
             raise psycopg.OperationalError("the connection was lost")
         return results[-1]
+
+
+def _has_event(socket: int) -> bool:
+    poll = select.poll()
+    poll.register(socket, select.POLLIN)
+    return bool(poll.poll(0))
 
 
 async def _writable_or(

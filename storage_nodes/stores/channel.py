@@ -104,7 +104,7 @@ class Channel:
             self.close()
 
     def _receive_once(self) -> bool:
-        """Whether more is likely to be waiting."""
+        """Whether to read on. After a reset, uvloop would not call again for what is left."""
         if self._length is None:
             received = memoryview(self._socket.recv(_RECEIVE_BYTES))
             total = len(received)
@@ -119,7 +119,7 @@ class Channel:
         if not total:
             raise ConnectionError
         self._breaker.has_answered = True
-        return total >= _RECEIVE_BYTES and bool(self.pending)
+        return bool(self.pending)
 
     def _filled(self, count: int) -> None:
         _advance(self._input, count)
