@@ -117,6 +117,7 @@ class Metrics:
     """The metrics port."""
     host: str = setting("127.0.0.1", "Address of the metrics port.")
     port: int = setting("9091", "Port of `/metrics`, `/health`, `/ready`.", kind=text.port)
+    roles: tuple[str, ...] = setting("gateway", "The roles of this home that `/ready` speaks for, such as `node,worker`. A gateway must be ready, and any other role running.")
     write_every_s: float = setting("1", "How often each process saves its metrics.", kind=text.positive_number)
 
 

@@ -22,6 +22,7 @@ from core.observability import logs
 from core.settings.flags import consume_flags, settings_parser
 from objstore_site.hosts import membership
 from objstore_site.local.drives import node_drives, remembered_drives
+from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
 from storage_nodes.node import added_drives
@@ -107,6 +108,7 @@ def main(argv: Sequence[str] | None = None) -> None:
         default_environment("REDIS_URL", config().redis.url)
         logs.set_up(arguments.role, config().logs.level)
         refuse_unusable_settings(config())
+        announce(config(), arguments.role)
         ROLES[arguments.role](arguments)
     except ConfigurationError as why:
         sys.exit(f"{arguments.role} cannot start: {why.message}")

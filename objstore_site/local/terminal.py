@@ -68,7 +68,7 @@ class Terminal:
 objstore is ready after {self._seconds()}.
 
   S3         {endpoint}
-  console    {console}/admin/    user admin, {password}
+  console    {console}/    user admin, {password}
   REST API   {console}/api/v1/docs/
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
   nodes      {nodes}

@@ -1,7 +1,6 @@
 """The metrics port: `/metrics` summed over all processes of this home, `/health`, `/ready`.
 
-Here: a small threaded server. Not here: what is counted (core.observability.metrics). `/ready` is
-the gateway's own answer, asked for each time.
+Here: a small threaded server. Not here: what is counted (core.observability.metrics).
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from types import FrameType
 
 from core.config import config
 from core.observability import logs, metrics
-from objstore_site.processes.readiness import probe_gateway
+from objstore_site.processes.readiness import probe_roles
 
 log = logging.getLogger(__name__)
 READY_WITHIN_S = 5
@@ -36,7 +35,7 @@ class Handler(BaseHTTPRequestHandler):
         elif path == "/health":
             self._answer(200, "OK\n")
         elif path == "/ready":
-            self._answer(*probe_gateway(config(), READY_WITHIN_S))
+            self._answer(*probe_roles(config(), READY_WITHIN_S))
         else:
             self._answer(404, "Not found.\n")
 

@@ -1,13 +1,41 @@
-"""Readiness probe of the gateway on this host."""
+"""Readiness of the roles on this host."""
 
 from __future__ import annotations
 
+import fcntl
+import os
 import ssl
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 from core.config import Config
 from objstore_site.running import reachable
+
+
+def announce(config: Config, role: str) -> None:
+    """Hold a lock that says the role is running, until this process ends."""
+    # A process may run without a writable home; it then cannot be reported as running.
+    with suppress(OSError):
+        file = config.home / "run" / "roles" / role
+        file.parent.mkdir(parents=True, exist_ok=True)
+        fcntl.lockf(os.open(file, os.O_CREAT | os.O_RDWR, 0o600), fcntl.LOCK_SH)
+
+
+def probe_roles(config: Config, timeout_s: float) -> tuple[int, str]:
+    """The answer of the metrics port's `/ready`."""
+    roles = config.metrics.roles or ("gateway",)
+    if absent := [role for role in roles if role != "gateway" and not _is_running(config, role)]:
+        return 503, f"Not running: {', '.join(absent)}\n"
+    return probe_gateway(config, timeout_s) if "gateway" in roles else (200, "READY\n")
+
+
+def _is_running(config: Config, role: str) -> bool:
+    try:
+        with (config.home / "run" / "roles" / role).open("r+") as file:
+            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
 
 
 def probe_gateway(config: Config, timeout_s: float) -> tuple[int, str]:

@@ -1,0 +1,30 @@
+"""What a live host tells its operator: the debug routes, and readiness by role."""
+
+from core.config import Config
+from objstore_site.processes.readiness import probe_roles
+from tests.support.local_store import wait_for
+
+
+def test_debug_routes_count_requests(store, bucket):
+    url, session = store.console()
+    created = wait_for(
+        lambda: session.get(f"{url}/debug/performance").json()["operations"].get("CreateBucket"),
+        "the request to be counted",
+    )
+    assert 0 < created["p50_at_most_s"] <= created["p99_at_most_s"]
+    assert (
+        session.get(f"{url}/debug/vars").json()["metrics"]["s3_auth_success_total"][0]["value"] > 0
+    )
+
+
+def test_ready_speaks_for_the_configured_roles(store, tmp_path):
+    def probe(home):
+        return probe_roles(
+            Config.from_env({"OBJSTORE_HOME": str(home), "OBJSTORE_METRICS_ROLES": "node,worker"}),
+            5,
+        )
+
+    wait_for(lambda: probe(store.home)[0] == 200, "the worker to start")
+    (tmp_path / "run" / "roles").mkdir(parents=True)
+    (tmp_path / "run" / "roles" / "node").touch()
+    assert probe(tmp_path) == (503, "Not running: node, worker\n")
