@@ -1,0 +1,15 @@
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-prepare
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+spec:
+  template:
+    spec:
+      restartPolicy: Never
+      {{- include "objstore.pod" . | nindent 6 }}
+      containers:
+        - name: prepare
+          command: [objstore, {{ ternary "prepare_store" "migrate" .Release.IsInstall }}]
+          {{- include "objstore.container" . | nindent 10 }}

@@ -1,0 +1,43 @@
+# Build it from the Dockerfile and push it to your registry.
+image: ""
+imagePullSecrets: []
+# Existing secrets; see deploy/README.md.
+secrets:
+  environment: objstore-environment
+  keys: objstore-keys
+# Further OBJSTORE_* variables for every process.
+settings:
+  OBJSTORE_S3_WORKERS: "2"
+
+# Each node runs on its own machine and is its own zone. Drain one before lowering `replicas`.
+nodes:
+  replicas: 3
+  drives: 4
+  driveSize: 100Gi
+  storageClassName: null
+  resources: {requests: {cpu: 500m, memory: 512Mi}}
+
+# A role has either `replicas` or `autoscaling`. Allow for its maximum in max_connections.
+roles:
+  gateway:
+    args: [gateway]
+    port: 9000
+    autoscaling: {min: 2, max: 10, cpuPercent: 70}
+    resources: {requests: {cpu: "2", memory: 1Gi}}
+  worker:
+    args: [worker]
+    autoscaling: {min: 2, max: 10, cpuPercent: 70}
+    resources: {requests: {cpu: "1", memory: 1Gi}}
+  journal:
+    args: [worker, --queues, journal, --concurrency, "2"]
+    replicas: 2
+  console:
+    args: [console]
+    port: 9001
+    replicas: 1
+  dispatcher:
+    args: [dispatcher]
+    replicas: 2
+  beat:
+    args: [beat]
+    replicas: 2

@@ -1,0 +1,154 @@
+"""`make deploy-check`: the files in deploy/, tried with Helm, Prometheus and pgBackRest."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+import requests
+import yaml
+
+from core.config import Config
+from objstore_site.local import programs
+from tests.s3.accounts import patient_client
+from tests.support.local_store import free_ports, running_store, wait_for
+from tests.support.regions import create_versioned
+from tests.support.repository import REPOSITORY
+
+DEPLOY = REPOSITORY / "deploy"
+RECOVERY = """
+initdb -D data > /dev/null
+cat >> data/postgresql.conf <<END
+listen_addresses = ''
+unix_socket_directories = '$PWD'
+archive_mode = on
+archive_command = 'pgbackrest --stanza=objstore archive-push %p'
+END
+trap 'pg_ctl -s -D data -m immediate stop' EXIT
+pg_ctl -s -D data -l log start
+createdb objstore
+psql -qc 'CREATE TABLE version (id int PRIMARY KEY); INSERT INTO version VALUES (1)'
+./backup.sh
+psql -qc 'INSERT INTO version VALUES (2)'
+before=$(psql -Atc 'SELECT now()')
+psql -qc 'DELETE FROM version'
+pgbackrest --stanza=objstore check
+pg_ctl -s -D data stop
+pgbackrest --stanza=objstore restore --delta --type=time --target="$before" --target-action=promote
+pg_ctl -s -D data -l log start
+while [ "$(psql -Atc 'SELECT pg_is_in_recovery()')" = t ]; do sleep 0.2; done
+psql -Atc 'SELECT count(*) FROM version'
+"""
+
+
+def test_the_chart_renders_valid_settings_and_autoscalers():
+    prefix = Path(sys.prefix) / "helm"
+    assert not programs.fetch(prefix, ["kubernetes-helm"])
+    chart = [DEPLOY / "helm" / "objstore", "--set=image=objstore", "--kube-version=1.30.0"]
+    subprocess.run([prefix / "bin" / "helm", "lint", "--strict", *chart], check=True)
+    documents = list(
+        yaml.safe_load_all(
+            subprocess.check_output([prefix / "bin" / "helm", "template", "s", *chart])
+        )
+    )
+    scaled = {
+        one["spec"]["scaleTargetRef"]["name"]
+        for one in documents
+        if "scaleTargetRef" in one["spec"]
+    }
+    assert scaled == {"s-gateway", "s-worker"}
+    for pod in (one["spec"]["template"]["spec"] for one in documents if "template" in one["spec"]):
+        for container in pod["containers"]:
+            settings = Config.from_env(
+                {one["name"]: one.get("value", "") for one in container["env"]}
+            )
+            assert not settings.nodes.descriptors
+
+
+def test_the_alerts_are_valid():
+    assert (
+        subprocess.call(
+            ["promtool", "check", "rules", DEPLOY / "prometheus" / "objstore.rules.yml"]
+        )
+        == 0
+    )
+
+
+def test_every_dashboard_query_finds_data(tmp_path):
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    panels = json.loads((DEPLOY / "grafana" / "objstore.json").read_text())["panels"]
+    empty = {
+        one["expr"].replace("$__rate_interval", "1m")
+        for panel in panels
+        for one in panel["targets"]
+    }
+
+    def all_have_data():
+        with suppress(requests.RequestException):
+            for query in list(empty):
+                answer = requests.get(
+                    f"http://{address}/api/v1/query", {"query": query}, timeout=30
+                ).json()
+                assert answer["status"] == "success", answer
+                if answer["data"]["result"]:
+                    empty.remove(query)
+        return not empty
+
+    with running_store() as store:
+        s3, rule = (
+            patient_client(store),
+            {"Status": "Enabled", "Prefix": "", "Destination": {"Bucket": "arn:aws:s3:::two"}},
+        )
+        for bucket in ("one", "two"):
+            create_versioned(bucket, s3)
+        s3.put_bucket_replication(
+            Bucket="one", ReplicationConfiguration={"Role": "", "Rules": [rule]}
+        )
+        s3.put_object(Bucket="one", Key="a", Body=b"a")
+        for job in ("usage", "survey"):
+            store.manage("jobs", "run", job, "--wait")
+        targets = [f"127.0.0.1:{store.environment()['OBJSTORE_METRICS_PORT']}"]
+        scrape = {
+            "job_name": "objstore",
+            "scrape_interval": "1s",
+            "static_configs": [{"targets": targets}],
+        }
+        (tmp_path / "scrape.yml").write_text(json.dumps({"scrape_configs": [scrape]}))
+        options = [
+            "--config.file=scrape.yml",
+            "--storage.tsdb.path=data",
+            f"--web.listen-address={address}",
+        ]
+        with subprocess.Popen(["prometheus", *options], cwd=tmp_path) as prometheus:
+            try:
+                wait_for(all_have_data, "every panel", tail=lambda: str(empty))
+            finally:
+                prometheus.terminate()
+
+
+def test_a_verified_backup_recovers_to_a_point_in_time():
+    user = "nobody" if os.geteuid() == 0 else None
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copytree(DEPLOY / "backup", folder, dirs_exist_ok=True)
+        if user:
+            shutil.chown(folder, user)
+        paths = {"CONFIG": "/pgbackrest.conf", "REPO1_PATH": "/repo", "PG1_PATH": "/data"}
+        paths |= dict.fromkeys(("PG1_SOCKET_PATH", "LOG_PATH", "LOCK_PATH", "SPOOL_PATH"), "")
+        environment = {f"PGBACKREST_{name}": folder + path for name, path in paths.items()}
+        # The version that Debian 12's pgBackRest was packaged for.
+        prefix = Path(sys.prefix) / "postgresql-15"
+        assert not programs.fetch(prefix, ["postgresql 15.*"])
+        environment |= {
+            "PATH": f"{prefix}/bin:{os.environ['PATH']}",
+            "PGHOST": folder,
+            "PGDATABASE": "objstore",
+        }
+        output = subprocess.check_output(
+            ["bash", "-euc", RECOVERY], cwd=folder, env=environment, user=user, text=True
+        )
+    assert "Verified a backup of 1 versions." in output
+    assert output.splitlines()[-1] == "2"
