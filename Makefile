@@ -11,7 +11,7 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run run-regions test test-quick lint types format bench chaos clients conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions test test-quick lint types format bench chaos cluster-test deploy-check clients conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -71,6 +71,13 @@ bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory
 
 chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
 	$(PYTHON) -m tests.chaos $(ARGS)
+
+cluster-test: venv ## As root: three hosts with Patroni, Sentinel and nginx, failing under load (15 minutes)
+	$(PYTHON) -m pip install --quiet --disable-pip-version-check 'patroni[etcd3]==4.1.5'
+	$(PYTHON) -m tests.hosts $(ARGS)
+
+deploy-check: venv ## Try the files in deploy/; needs Debian's prometheus (with promtool) and pgbackrest
+	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py
 
 clients: $(VENV)/.installed-clients ## Test real clients, including rclone, restic and aws-sdk-js; CLIENTS=full: 5,000 files, 2 GiB
 	-@$(PYTHON) -m tests.clients.installed aws-sdk-js rclone restic

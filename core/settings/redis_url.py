@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 import ssl
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import Any, cast
 from urllib.parse import quote, urlsplit
 
 import redis
@@ -43,6 +43,7 @@ _TLS_OPTIONS = {
     "ssl_min_version",
     "ssl_password",
 }
+_SENTINEL_URL = re.compile(r"redis\+sentinel://([^/]*@)?([^/@,]+(?:,[^/@,]+)*)/([\w.-]+)([/?].*)?")
 _VERIFY_MODES = {
     "none": ssl.CERT_NONE,
     "optional": ssl.CERT_OPTIONAL,
@@ -62,10 +63,15 @@ class RedisAddress:
     password: str | None = field(repr=False)
     tls: Mapping[str, Any] = field(repr=False)
     options: Mapping[str, Any]
+    # With Sentinel: where to ask, and the name of the monitored primary.
+    sentinels: tuple[tuple[str, int], ...] = ()
+    service: str = ""
 
     @classmethod
     def parse(cls, url: str) -> RedisAddress:
         """Read a URL in redis-py's syntax. A `ConfigurationError` never quotes the password."""
+        if url.startswith("redis+sentinel:"):
+            return cls._parse_sentinel(url)
         scheme = _validated_scheme(url)
         try:
             values: dict[str, Any] = parse_url(url)  # type: ignore[no-untyped-call]
@@ -91,12 +97,32 @@ class RedisAddress:
                 raise ConfigurationError(f"REDIS_URL: {name} must be above 0 and at most 86400")
         return address
 
+    @classmethod
+    def _parse_sentinel(cls, url: str) -> RedisAddress:
+        match = _SENTINEL_URL.fullmatch(url)
+        if match is None:
+            raise ConfigurationError(
+                "REDIS_URL: expected redis+sentinel://:PASSWORD@HOST:PORT,HOST:PORT/NAME/DB"
+            )
+        login, hosts, service, rest = match.groups("")
+        places = [
+            host if re.search(r":\d+$", host) else f"{host}:26379" for host in hosts.split(",")
+        ]
+        each = [cls.parse(f"redis://{login}{place}{rest}") for place in places]
+        return replace(
+            each[0], sentinels=tuple((one.host, one.port) for one in each), service=service
+        )
+
     def client(self, *, timeout_s: float) -> redis.Redis:
         """A blocking client. `timeout_s` applies where the URL sets no time-out."""
+        if self.sentinels:
+            return cast("redis.Redis", self._primary(redis.Sentinel, timeout_s))
         return redis.Redis(**self._client_arguments(timeout_s))
 
     def async_client(self, *, timeout_s: float) -> redis.asyncio.Redis:
         """An asyncio client. `timeout_s` applies where the URL sets no time-out."""
+        if self.sentinels:
+            return cast("redis.asyncio.Redis", self._primary(redis.asyncio.Sentinel, timeout_s))
         return redis.asyncio.Redis(**self._client_arguments(timeout_s))
 
     @property
@@ -107,13 +133,33 @@ class RedisAddress:
             login = f"{quote(self.username or '', safe='')}:{quote(self.password or '', safe='')}@"
         if self.socket_path:
             return f"redis+socket://{login}{quote(self.socket_path)}?virtual_host={self.db}"
-        host = f"[{self.host}]" if ":" in self.host else self.host
+        if self.sentinels:
+            return ";".join(
+                f"sentinel://{login}{_bracketed(host)}:{port}/{self.db}"
+                for host, port in self.sentinels
+            )
+        host = _bracketed(self.host)
         return f"{'rediss' if self.tls else 'redis'}://{login}{host}:{self.port}/{self.db}"
 
     @property
     def transport_options(self) -> dict[str, Any]:
         """The URL's part of Celery's `broker_transport_options`."""
-        return {name: value for name, value in self.options.items() if name in _TRANSPORT_OPTIONS}
+        given = {name: value for name, value in self.options.items() if name in _TRANSPORT_OPTIONS}
+        if self.sentinels:
+            given |= {"master_name": self.service, "sentinel_kwargs": self._sentinel_arguments}
+        return given
+
+    @property
+    def _sentinel_arguments(self) -> dict[str, Any]:
+        """A sentinel that is cut off must leave time to ask the next."""
+        login = {"username": self.username, "password": self.password}
+        return {**login, "socket_timeout": 0.5, "socket_connect_timeout": 0.5, "retry": None}
+
+    def _primary(self, sentinel: Any, timeout_s: float) -> object:
+        arguments = self._client_arguments(timeout_s)
+        _take(arguments, {"host", "port", "unix_socket_path", "ssl"})
+        manager = sentinel(self.sentinels, sentinel_kwargs=self._sentinel_arguments, **arguments)
+        return manager.master_for(self.service)
 
     def _client_arguments(self, timeout_s: float) -> dict[str, Any]:
         return {
@@ -144,7 +190,8 @@ def _validated_scheme(url: str) -> str:
         ) from None
     if parts.scheme not in ("redis", "rediss", "unix"):
         raise ConfigurationError(
-            "REDIS_URL must be one of redis://HOST, rediss://HOST, unix:///PATH"
+            "REDIS_URL must be one of redis://HOST, rediss://HOST, unix:///PATH,"
+            " redis+sentinel://HOSTS/NAME"
         )
     if parts.scheme == "unix":
         if parts.hostname or not parts.path:
@@ -152,6 +199,10 @@ def _validated_scheme(url: str) -> str:
     elif not re.fullmatch(r"/?[0-9]*/?", parts.path):
         raise ConfigurationError("REDIS_URL: the path must be a database number, such as /0")
     return parts.scheme
+
+
+def _bracketed(host: str) -> str:
+    return f"[{host}]" if ":" in host else host
 
 
 def _take(values: dict[str, Any], names: set[str]) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """Celery and redis-py reach the same real Redis from one `REDIS_URL`, or both refuse it."""
 
+import asyncio
 import runpy
 import socket
 import subprocess
@@ -20,6 +21,7 @@ from objstore_site import settings
 from objstore_site.local import programs
 from objstore_site.local.waiting import wait_until
 from tests.support.certificates import write_certificate
+from tests.support.local_store import free_ports
 
 PASSWORD = "secret;/@ +%41?#"
 
@@ -128,3 +130,26 @@ def test_an_unusable_url_is_refused_without_its_password(url, message):
         RedisAddress.parse(url)
 
     assert "secret" not in str(caught.value)
+
+
+async def test_every_client_finds_the_primary_through_a_sentinel(server, tmp_path):
+    (absent, port), name = free_ports(2), uuid4().hex
+    (tmp_path / "sentinel.conf").write_text(
+        f'bind 127.0.0.1\nport {port}\nrequirepass "{PASSWORD}"\n'
+        f"sentinel monitor jobs 127.0.0.1 {server['port']} 1\n"
+        f'sentinel auth-pass jobs "{PASSWORD}"\n'
+    )
+    url = f"redis+sentinel://:{server['pw']}@127.0.0.1:{absent},127.0.0.1:{port}/jobs/3"
+    command = [programs.redis_server(), "sentinel.conf", "--sentinel"]
+    sentinel = await asyncio.create_subprocess_exec(*command, cwd=tmp_path)
+    try:
+        wait_until(lambda: accepts(port), what="Sentinel", timeout_s=30)
+        with broker_connection(url) as connection, connection.SimpleQueue(name) as queue:
+            queue.put("job")
+        with RedisAddress.parse(url).client(timeout_s=30) as client:
+            assert (client.client_info()["db"], client.llen(f"objstore:{name}")) == (3, 1)
+        async with RedisAddress.parse(url).async_client(timeout_s=30) as client:
+            assert await client.llen(f"objstore:{name}") == 1
+    finally:
+        sentinel.kill()
+        await sentinel.wait()

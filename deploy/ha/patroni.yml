@@ -1,0 +1,46 @@
+scope: objstore
+name: ${NAME}
+etcd3:
+  host: 127.0.0.1:2379
+restapi:
+  listen: ${ADDRESS}:8008
+  connect_address: ${ADDRESS}:8008
+  authentication: {username: patroni, password: "${PASSWORD}"}
+bootstrap:
+  dcs:
+    # The shortest lease that Patroni allows. It bounds the failover from a host that is cut off.
+    ttl: 20
+    loop_wait: 2
+    retry_timeout: 5
+    # After a crash, promote a standby instead of waiting for recovery.
+    primary_start_timeout: 0
+    # A commit waits for either standby, and never for none.
+    synchronous_mode: quorum
+    synchronous_mode_strict: true
+    postgresql:
+      use_pg_rewind: true
+      parameters:
+        max_connections: 600
+        wal_keep_size: 1GB
+        # The sessions of a host that is cut off hold locks until they end.
+        tcp_keepalives_idle: 4
+        tcp_keepalives_interval: 2
+        tcp_keepalives_count: 3
+        tcp_user_timeout: 10000
+        wal_receiver_timeout: 10s
+  initdb: [{encoding: UTF8}, {locale: C}, data-checksums]
+postgresql:
+  listen: ${ADDRESS}:5432
+  connect_address: ${ADDRESS}:5432
+  bin_dir: ${POSTGRES_BIN}
+  data_dir: ${DATA}/postgresql
+  pgpass: ${DATA}/pgpass
+  authentication:
+    superuser: {username: postgres, password: "${PASSWORD}"}
+    replication: {username: replicator, password: "${PASSWORD}"}
+  parameters:
+    unix_socket_directories: ${DATA}
+  pg_hba:
+    - local all all peer
+    - host all all all scram-sha-256
+    - host replication replicator all scram-sha-256

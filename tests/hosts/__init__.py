@@ -1,0 +1,1 @@
+"""`make cluster-test`: three hosts in network namespaces, failing under load."""
