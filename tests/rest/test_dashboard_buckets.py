@@ -126,6 +126,23 @@ def test_folders_are_created_renamed_copied_and_deleted(api, ui, bucket, monkeyp
     assert "Queued" in ui.post(f"{url}delete/", {"folder": "c/"}, follow=True).text
 
 
+@pytest.mark.parametrize("inner", [["p/p/q/1"], ["p/p/q/1", "p/p/q/2", "p/p/q/3"]])
+def test_a_move_does_not_overwrite_a_folder_that_awaits_its_job(
+    api, ui, bucket, monkeypatch, inner
+):
+    monkeypatch.setattr(selection, "MAX_ITEMS", 2)
+    put(api, bucket, *inner, body=b"inner")
+    put(api, bucket, "p/q/1", "p/q/2", "p/q/3", body=b"outer")
+    url = f"/ui/buckets/{bucket}/copy/?prefix=p/"
+    move = {"operation": "move", "folder": ["p/p/", "p/q/"], "bucket": bucket}
+
+    refused = ui.post(url, move | {"path": ""})
+
+    assert ui.get(f"/ui/buckets/{bucket}/download/?key=p/q/1").getvalue() == b"outer"
+    assert "overlaps the selected folder" in refused.text
+    assert "Queued" in ui.post(url, move | {"path": "elsewhere"}, follow=True).text
+
+
 def test_history_is_browsed_and_emptied(api, ui, versioned):
     url = f"/ui/buckets/{versioned}/"
     put(api, versioned, "old.txt")

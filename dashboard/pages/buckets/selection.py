@@ -153,6 +153,12 @@ class CopyView(SelectionPage):
             {"key": key, "dest_bucket": bucket, "dest_key": new + key.removeprefix(old)}
             for key in keys
         ]
+        if bucket == self.bucket:
+            _check_overlap(
+                folders,
+                [item["dest_key"] for item in items],
+                [new + one.removeprefix(old) for one in folders],
+            )
         self.run_batch(operation, items)
         jobs = [
             self.start_job(
@@ -161,6 +167,15 @@ class CopyView(SelectionPage):
             for one in folders
         ]
         return self.finish(jobs)
+
+
+def _check_overlap(folders: list[str], dest_keys: list[str], dest_folders: list[str]) -> None:
+    """Jobs read their folders later, so no part of the same request may write there."""
+    for folder in folders:
+        if folder.startswith(tuple(dest_folders)) or any(
+            one.startswith(folder) for one in dest_keys + dest_folders
+        ):
+            raise InvalidArgument(f"The destination overlaps the selected folder {folder}.")
 
 
 @page("buckets/<str:bucket>/progress/", "bucket_progress")
