@@ -31,16 +31,22 @@ _LEFT_BEHIND = {
 
 def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, str]]:
     """Set what the bucket lacks. Yields each setting that was not carried, and why."""
+    left_out: dict[str, str] = {}
     for name, (operation, convert) in _CARRIED.items():
         try:
             if answer := read(client, operation, bucket.name):
                 document = convert(answer, bucket.name)
                 if document.KIND not in bucket.documents:
-                    control.configure(bucket.id, document, actor=actor)
+                    is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
+                    if is_public and "public access block" in left_out:
+                        left_out[name] = "It is public, and the public access block was left out."
+                    else:
+                        control.configure(bucket.id, document, actor=actor)
                 elif bucket.documents[document.KIND] != document.dumps():
-                    yield name, "The bucket here has a different one, which was kept."
+                    left_out[name] = "The bucket here has a different one, which was kept."
         except (StoreError, ClientError) as error:
-            yield name, str(error)
+            left_out[name] = str(error)
+    yield from left_out.items()
     for name, operation in (*_LEFT_BEHIND.items(), ("ACL", "get_bucket_acl")):
         try:
             answer = read(client, operation, bucket.name)
