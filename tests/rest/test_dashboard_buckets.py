@@ -44,13 +44,13 @@ def keys_of(api, bucket):
 def test_no_route_shows_or_changes_what_belongs_to_others(api, other, versioned, who):
     put(api, versioned, "known", "classified-key", body=b"classified-body")
     api.put(f"buckets/{versioned}/tags", {"tags": {"a": "classified-tag"}}, expect=200)
+    access_key = api.get("access-keys").json()["results"][0]["access_key"]
     client = Client()
     if who != "anonymous":
         client = logged_in(other if who == "other tenant" else api.new_user())
         session = client.session
         session["dashboard_tenant"] = api.tenant.name
         session.save()
-    access_key = api.get("access-keys").json()["results"][0]["access_key"]
     values = {"bucket": versioned, "tenant": api.tenant.name, "user": api.user.name}
     values |= {"access_key": access_key, "token_id": api.token.id}
     form = values | {"key": "known", "version": "null:known", "part": "versioning", "expires": 60}
