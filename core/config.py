@@ -129,6 +129,7 @@ class Nodes:
     key_file: Path = setting("$home/keys/node.key", "File with the key that authenticates gateways and workers to nodes.")
     socket_dir: Path = setting("$home/run", "Directory of the Unix sockets that hand out file descriptors.")
     descriptors: bool = setting("true", "Use file descriptors from nodes of the same host instead of HTTP.")
+    tls: bool = setting("false", "Nodes serve HTTPS, with a certificate for the IP address that they listen on. `cluster init --tls` sets it.")
     io_uring: bool = setting("true", "Ignored: all writes use threads. Accepted so that existing configurations still start.")
     gone_after_s: float = setting("10", "How long a drive may be missing before it is marked gone and its shards are repaired.", kind=text.positive_number)
     poll_s: float = setting("1", "Interval between node health checks.", kind=text.positive_number)

@@ -101,6 +101,7 @@ def verify(link: Link, *, repair: bool = False, everything: bool = False, actor:
             link.bucket.name,
             destination=link.destination,
             repair=repair,
+            tenant_id=link.bucket.tenant_id,
         )
         return Job.objects.get(family=REPLICATION_VERIFY.name, key=subject)
 

@@ -145,7 +145,7 @@ def open_all(paths: Sequence[Path]) -> tuple[list[Directory], dict[Path, str]]:
 def survey(directories: Sequence[Directory]) -> None:
     """Look at all drives, each in a thread of its own."""
     with ThreadPoolExecutor(max(1, len(directories))) as pool:
-        for _ in pool.map(Directory.survey, directories):
+        for _ in pool.map(lambda directory: directory.survey(), directories):
             pass
 
 

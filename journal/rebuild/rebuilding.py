@@ -21,15 +21,22 @@ from core.errors import ConfigurationError, StoreError
 from core.wording import counted
 from journal.rebuild import directories, history, tables
 from journal.rebuild.keys import keep_cluster
+from journal.rebuild.remote import RemoteHost
 from journal.rebuild.report import Report
 from journal.rebuild.shards import Reconciler
+from storage_nodes.node import keyfile
 from tenants.keyring import keyring
 
 _ONE_SECRET = "SELECT id, secret FROM access_key ORDER BY id LIMIT 1"
 
 
 def rebuild(
-    url: str, paths: Sequence[Path], *, accept_gaps: bool = False, without_keys: bool = False
+    url: str,
+    paths: Sequence[Path],
+    *,
+    accept_gaps: bool = False,
+    without_keys: bool = False,
+    nodes: Sequence[str] = (),
 ) -> Report:
     """Fill the empty database at `url`; ConfigurationError says why nothing was done.
 
@@ -38,6 +45,10 @@ def rebuild(
     report = Report()
     started = monotonic()
     found, refused = directories.open_all(paths)
+    for node in dict.fromkeys(nodes):
+        found += RemoteHost(node, keyfile.load(config().nodes.key_file).secret).directories()
+    if len({one.cluster for one in found}) > 1:
+        raise ConfigurationError("The hosts' drives belong to different clusters.")
     report.directories_refused = [f"{path}: {why}" for path, why in refused.items()]
     if not found:
         raise ConfigurationError(

@@ -8,6 +8,7 @@ import re
 import secrets
 import socket
 from collections.abc import Sequence
+from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
 
@@ -22,15 +23,16 @@ from objstore_site.hosts import membership
 from objstore_site.hosts.membership import Membership
 from objstore_site.local.drives import remember_drives, validate_drives
 from objstore_site.local.home import Home
-from storage_nodes.node import invitations
+from storage_nodes.node import invitations, tls
+from storage_nodes.node.keyfile import load_or_create
 
-_TOKEN = re.compile(r"([0-9a-f]{64})@([0-9.]{7,15}):([0-9]{1,5})")
+_TOKEN = re.compile(r"([0-9a-f]{64})@([0-9.]{7,15}):([0-9]{1,5})(/tls)?")
 _MAX_INVITATION_BYTES = 64 << 10
 # Each key seals one message.
 _NONCE = bytes(12)
 
 
-def init(config: Config, address: str, zone: str) -> Membership:
+def init(config: Config, address: str, zone: str, *, use_tls: bool = False) -> Membership:
     """Make this home, new or in use, the first host. It takes effect at the next start."""
     known = membership.read(config.home)
     if known and known.node:
@@ -42,7 +44,13 @@ def init(config: Config, address: str, zone: str) -> Membership:
         database_url=config.database.url if "DATABASE_URL" in config.explicit else "",
         redis_url=config.redis.url if "REDIS_URL" in config.explicit else "",
     )
+    if known and bool(known.authority) != use_tls:
+        raise ConfigurationError("Whether hosts use TLS cannot be changed after `cluster init`.")
     Home(config.home).prepare()
+    if use_tls:
+        made = replace(
+            made, authority=tls.authority_pem(load_or_create(config.nodes.key_file).secret)
+        )
     membership.write(config.home, made)
     return made
 
@@ -50,18 +58,20 @@ def init(config: Config, address: str, zone: str) -> Membership:
 def issue_token(config: Config, node_address: str | None) -> str:
     """`node_address` is where the database says that this host's first node listens."""
     host = membership.read(config.home)
-    if host is None or not node_address or not node_address.startswith(f"http://{host.address}:"):
+    if host is None or not node_address or f"//{host.address}:" not in node_address:
         raise ConfigurationError("Run `objstore cluster init` and restart the store first.")
     secret = secrets.token_bytes(32)
     invitation = {
         "keys": {name: file.read_text() for name, file in _key_files(config).items()},
         "database_url": host.shared_database_url,
         "redis_url": host.shared_redis_url,
+        "authority": host.authority,
     }
     sealed = _cipher(secret).encrypt(_NONCE, json.dumps(invitation).encode(), None)
     state = config.home / "nodes" / membership.node_name(config.home)
     invitations.leave(state, _name(secret), sealed.hex())
-    return f"{secret.hex()}@{node_address.removeprefix('http://')}"
+    scheme, place = node_address.split("://")
+    return f"{secret.hex()}@{place}{'/tls' if scheme == 'https' else ''}"
 
 
 def join(
@@ -85,7 +95,8 @@ def join(
             )
     address = _own_address(address or _address_towards(match[2], int(match[3])))
     home.prepare()
-    invitation = json.loads(_fetch(bytes.fromhex(match[1]), f"{match[2]}:{match[3]}"))
+    node = f"{'https' if match[4] else 'http'}://{match[2]}:{match[3]}"
+    invitation = json.loads(_fetch(bytes.fromhex(match[1]), node))
     label = re.sub(r"[^a-z0-9-]", "-", socket.gethostname().partition(".")[0].lower())[:16]
     made = Membership(
         address=address,
@@ -93,6 +104,7 @@ def join(
         node=known.node if known else f"{label}-{secrets.token_hex(3)}",
         database_url=invitation["database_url"],
         redis_url=invitation["redis_url"],
+        authority=invitation["authority"],
     )
     # First, so that an interrupted join cannot start as a cluster of its own.
     membership.write(config.home, made)
@@ -104,11 +116,12 @@ def join(
 
 
 def _fetch(secret: bytes, node: str) -> bytes:
-    url = f"http://{node}/invitations/{_name(secret)}"
+    # This host cannot check the certificate yet; the token authenticates the answer instead.
+    urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
+    pool = urllib3.PoolManager(cert_reqs="CERT_NONE")
+    url = f"{node}/invitations/{_name(secret)}"
     try:
-        with urllib3.request(
-            "POST", url, timeout=10, retries=False, preload_content=False
-        ) as answer:
+        with pool.request("POST", url, timeout=10, retries=False, preload_content=False) as answer:
             if answer.status != 200:
                 raise ConfigurationError(
                     "The token is unknown, used or expired. Get a new one with `objstore"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from urllib.parse import quote
 
 from core.config import apply_flags, config
 from core.errors import ConfigurationError
@@ -25,16 +26,23 @@ class Membership:
     node: str = ""
     database_url: str = ""
     redis_url: str = ""
+    # The certificate of the cluster's authority, if hosts use TLS.
+    authority: str = ""
     version: int = _VERSION
 
     @property
     def shared_database_url(self) -> str:
         embedded = f"postgresql://objstore:{self.password}@{self.address}:{POSTGRES_PORT}/objstore"
+        if self.authority:
+            # Channel binding proves the server's identity by the password.
+            embedded += "?sslmode=require&channel_binding=require"
         return self.database_url or embedded
 
     @property
     def shared_redis_url(self) -> str:
-        return self.redis_url or f"redis://:{self.password}@{self.address}:{REDIS_PORT}/0"
+        place = f":{self.password}@{self.address}:{REDIS_PORT}/0"
+        secured = f"rediss://{place}?ssl_ca_data={quote(self.authority, safe='')}"
+        return self.redis_url or (secured if self.authority else f"redis://{place}")
 
 
 def read(home: Path) -> Membership | None:
@@ -70,6 +78,7 @@ def apply() -> None:
     if membership is not None:
         recorded = {
             "OBJSTORE_NODES_HOST": membership.address,
+            "OBJSTORE_NODES_TLS": "true" if membership.authority else "",
             "DATABASE_URL": membership.database_url,
             "REDIS_URL": membership.redis_url,
         }

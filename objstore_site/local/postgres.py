@@ -21,6 +21,7 @@ import psutil
 import psycopg
 from psycopg import sql
 
+from core.io.files import replace_durably
 from objstore_site.hosts.membership import Membership
 from objstore_site.local import privileges, programs
 from objstore_site.local.home import LONGEST_SOCKET_DIRECTORY
@@ -75,12 +76,14 @@ class EmbeddedPostgres:
         log: Path | None = None,
         settings: dict[str, str] | None = None,
         shared: Membership | None = None,
+        pem: str = "",
     ) -> None:
         assert len(str(sockets)) <= LONGEST_SOCKET_DIRECTORY, sockets
         self.data = data
         self.sockets = sockets
         self.log = log
         self.shared = shared
+        self._pem = pem
         self.settings = {**TUNING, **(settings or {})}
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
 
@@ -175,9 +178,16 @@ class EmbeddedPostgres:
         if self.shared is not None:
             # initdb's own file trusts connections from loopback.
             rules = self.data / "cluster_hba.conf"
-            rules.write_text(_CLUSTER_HBA)
+            rules.write_text(
+                _CLUSTER_HBA.replace("host ", "hostssl ") if self._pem else _CLUSTER_HBA
+            )
             rules.chmod(0o644)
             options |= {"listen_addresses": self.shared.address, "hba_file": str(rules)}
+        if self._pem:
+            pem, owner = self.data / "server.pem", self.data.stat()
+            replace_durably(pem, self._pem)
+            os.chown(pem, owner.st_uid, owner.st_gid)
+            options |= {"ssl": "on", "ssl_cert_file": str(pem), "ssl_key_file": str(pem)}
         postgres = programs.postgresql(self._major()) / "postgres"
         command = [str(postgres), "-D", str(self.data)]
         for name, value in options.items():

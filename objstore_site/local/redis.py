@@ -24,13 +24,19 @@ class EmbeddedRedis:
     """One redis-server in one directory, without persistence."""
 
     def __init__(
-        self, directory: Path, *, log: Path | None = None, shared: Membership | None = None
+        self,
+        directory: Path,
+        *,
+        log: Path | None = None,
+        shared: Membership | None = None,
+        pem: str = "",
     ) -> None:
         assert len(str(directory)) <= LONGEST_SOCKET_DIRECTORY, directory
         self.directory = directory
         self.socket = directory / "redis.sock"
         self.log = log
         self.shared = shared
+        self._pem = pem
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
 
     def url(self, database: int = 0) -> str:
@@ -97,6 +103,11 @@ class EmbeddedRedis:
             replace_durably(private, f"requirepass {self.shared.password}\n")
             command.append(str(private))
             settings |= {"port": str(REDIS_PORT), "bind": self.shared.address}
+        if self._pem:
+            pem = self.directory / "server.pem"
+            replace_durably(pem, self._pem)
+            settings |= {"port": "0", "tls-port": str(REDIS_PORT), "tls-auth-clients": "no"}
+            settings |= {"tls-cert-file": str(pem), "tls-key-file": str(pem)}
         for name, value in settings.items():
             command += [f"--{name}", value]
         return subprocess.Popen(

@@ -98,7 +98,7 @@ class Runner:
         # wait, unless the drives may change.
         nodes_wait = (
             bool(self.drives)
-            or membership.has_joined(home.path)
+            or membership.read(home.path) is not None
             or not self.config.nodes.key_file.exists()
         )
         if not nodes_wait:

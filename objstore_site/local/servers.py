@@ -12,6 +12,8 @@ from objstore_site.local.postgres import EmbeddedPostgres, create_database, is_a
 from objstore_site.local.redis import EmbeddedRedis
 from objstore_site.processes.safety import connections_needed
 from objstore_site.running import Servers
+from storage_nodes.node import tls
+from storage_nodes.node.keyfile import load
 
 # Room for an operator's commands beside what the store opens.
 SPARE_CONNECTIONS = 30
@@ -35,14 +37,20 @@ class LocalServers:
         host = membership.read(home.path)
         if host is not None:
             allowed *= SHARED_BY_HOSTS
+        pem = (
+            tls.server_pem(load(config.nodes.key_file).secret, host.address)
+            if host and host.authority
+            else ""
+        )
         postgres = EmbeddedPostgres(
             home.database,
             sockets / "postgresql",
             log=home.logs / "postgresql.log",
             settings={"max_connections": str(allowed)},
             shared=host,
+            pem=pem,
         )
-        redis = EmbeddedRedis(sockets / "redis", log=home.logs / "redis.log", shared=host)
+        redis = EmbeddedRedis(sockets / "redis", log=home.logs / "redis.log", shared=host, pem=pem)
         return cls(
             postgres=None if config.database.url else postgres,
             redis=None if config.redis.url else redis,

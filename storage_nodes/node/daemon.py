@@ -12,12 +12,13 @@ import signal
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from ssl import SSLContext
 
 from aiohttp import web
 
 from core.config import Config
 from core.errors import ConfigurationError
-from storage_nodes.node import added_drives, invitations
+from storage_nodes.node import added_drives, invitations, tls
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from storage_nodes.node.http_door import HttpDoor
@@ -66,7 +67,8 @@ async def run(options: NodeOptions, config: Config) -> None:
     await runner.setup()
     # The port first: of two daemons started by mistake, the second stops before it touches a drive
     # or the other's socket.
-    address = await _listen(runner, options.host, options.port)
+    context = tls.server_context(key.secret, options.host) if config.nodes.tls else None
+    address = await _listen(runner, options.host, options.port, context)
     slots.watch()
     local = LocalDoor(slots, key, options.socket)
     _announce(options, address)
@@ -92,8 +94,8 @@ async def _until(stop: asyncio.Event, http: HttpDoor) -> None:
             http.forget_idle_files()
 
 
-async def _listen(runner: web.AppRunner, host: str, port: int) -> str:
-    site = web.TCPSite(runner, host, port)
+async def _listen(runner: web.AppRunner, host: str, port: int, context: SSLContext | None) -> str:
+    site = web.TCPSite(runner, host, port, ssl_context=context)
     try:
         await site.start()
     except OSError as error:
@@ -101,7 +103,7 @@ async def _listen(runner: web.AppRunner, host: str, port: int) -> str:
             f"The node cannot listen on {host}:{port}: {os.strerror(error.errno or 0)}."
         ) from None
     bound = runner.addresses[0]
-    return f"http://{bound[0]}:{bound[1]}"
+    return f"{'https' if context else 'http'}://{bound[0]}:{bound[1]}"
 
 
 def _announce(options: NodeOptions, address: str) -> None:

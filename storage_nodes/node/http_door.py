@@ -142,8 +142,12 @@ class HttpDoor:
 
     async def _channel(self, request: web.Request) -> web.Response:
         slot, drive = self._allowed(request, "channel", None), UUID(request.match_info["drive"])
-        if request.headers.get("Upgrade") != PROTOCOL or request.transport is None:
-            raise InvalidArgument(f"A channel needs Upgrade: {PROTOCOL}.")
+        if (
+            request.headers.get("Upgrade") != PROTOCOL
+            or request.secure
+            or request.transport is None
+        ):
+            raise InvalidArgument(f"A channel needs plain HTTP and Upgrade: {PROTOCOL}.")
         known = self._channels.get(drive, {})
         running = self._channels[drive] = {one: known[one] for one in known if one.is_alive()}
         if len(running) >= _CHANNELS_PER_DRIVE:

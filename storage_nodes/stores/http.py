@@ -20,7 +20,7 @@ from core.errors import DriveGone, NodeUnreachable, ShardMissing
 from core.io.malloc import unfilled
 from storage_nodes.formats.channel import READ, READ_TRASHED, REQUEST, WRITE, WRITE_SYNC
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
-from storage_nodes.node import capability
+from storage_nodes.node import capability, tls
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.channel_pool import ChannelPool
@@ -41,7 +41,7 @@ class HttpNode:
         self._secret = secret
         self._timeout_s = timeout_s
         url = urlsplit(self._address)
-        # A proxy that adds TLS or a path cannot pass channels on.
+        # Channels need a plain socket to the node itself.
         self._is_direct = url.scheme == "http" and not url.path
         self.breaker = Breaker(
             url.hostname or "", url.port or (80 if url.scheme == "http" else 443)
@@ -49,7 +49,10 @@ class HttpNode:
         self._pools: dict[tuple[str, UUID], ChannelPool] = {}
         self._session = aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=timeout_s),
-            connector=aiohttp.TCPConnector(limit=_CONNECTIONS_PER_NODE),
+            connector=aiohttp.TCPConnector(
+                limit=_CONNECTIONS_PER_NODE,
+                ssl=tls.client_context(secret) if url.scheme == "https" else True,
+            ),
         )
 
     async def ask(

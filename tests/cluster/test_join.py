@@ -2,11 +2,15 @@
 
 import json
 import os
+import re
 import secrets
+import shutil
+import subprocess
 
 import pytest
 
-from core.errors import CapabilityRefused
+from core.errors import CapabilityRefused, ConfigurationError
+from journal.rebuild.remote import RemoteHost
 from storage_nodes.node import invitations, keyfile
 from tests.s3.accounts import client_for, patient_client
 from tests.support.local_store import SMALL, LocalStore, running_store
@@ -14,7 +18,7 @@ from tests.support.local_store import SMALL, LocalStore, running_store
 SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}
 
 
-def test_a_second_host_joins_serves_and_stores(tmp_path):
+def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
     # The embedded servers have fixed ports, so each run takes an address of its own.
     address = f"127.77.{secrets.randbelow(250)}.{1 + secrets.randbelow(250)}"
     second, drive = LocalStore(tmp_path / "second", SETTINGS), tmp_path / "drive"
@@ -22,7 +26,7 @@ def test_a_second_host_joins_serves_and_stores(tmp_path):
         s3 = patient_client(first)
         s3.create_bucket(Bucket="grown")
         s3.put_object(Bucket="grown", Key="old", Body=b"old")
-        first.manage("cluster", "init", "--address", address, "--zone", "a")
+        first.manage("cluster", "init", "--address", address, "--zone", "a", "--tls")
         assert "restart" in first.command("cluster", "token").stderr
         first.stop()
         first.start()
@@ -49,11 +53,32 @@ def test_a_second_host_joins_serves_and_stores(tmp_path):
             assert s3.get_object(Bucket="grown", Key="new")["Body"].read() == bytes(3 << 20)
             assert list(drive.glob("shards/??/??/*"))
             assert second.manage_json("doctor")["nodes"] == []
+            first.manage("jobs", "run", "journal", "--wait")
         finally:
             second.stop()
         done = first.command("doctor", "--json")
         assert done.returncode == 3
         assert "Start it" in json.loads(done.stdout)["nodes"][0]["fix"]
+
+        first.stop()
+        report = rebuild_with(first, second)
+        assert (report["drives_found"], report["segments_lost"]) == (13, [])
+        assert report["rows"]["version"] == 2
+
+
+def rebuild_with(first, second):
+    shutil.rmtree(first.home / "postgresql")
+    command = [*second.manage_command, "rebuild", "--serve"]
+    with subprocess.Popen(
+        command, cwd=second.directory, env=second.environment(), stderr=subprocess.PIPE, text=True
+    ) as server:
+        try:
+            url = re.search(r"https://\S+", server.stderr.readline())[0]
+            with pytest.raises(ConfigurationError, match="CERTIFICATE_VERIFY_FAILED"):
+                RemoteHost(url, b"another key").directories()
+            return first.manage_json("rebuild", "--node", url)
+        finally:
+            server.terminate()
 
 
 def test_an_invitation_expires(tmp_path):

@@ -20,6 +20,7 @@ class Command(cluster.Command):
     def verbs(self) -> None:
         super().verbs()
         init = self.verb("init", self.init, "Make this host the first of a cluster.")
+        init.add_argument("--tls", action="store_true", help="encrypt all traffic between hosts")
         self.verb("token", self.token, "Print a token with which one host can join in 30 minutes.")
         join = self.verb("join", self.join, "Add this host to the cluster that issued the token.")
         join.add_argument("token")
@@ -43,7 +44,7 @@ class Command(cluster.Command):
             raise CommandError(str(error)) from None
 
     def init(self, options: Options) -> Answer:
-        joining.init(config(), options["address"], options["zone"])
+        joining.init(config(), options["address"], options["zone"], use_tls=options["tls"])
         return "Now start or restart `objstore run`, then get an `objstore cluster token` per host."
 
     def token(self, options: Options) -> Answer:

@@ -71,7 +71,8 @@ class Command(BaseCommand):
         _prepare_today()
         keyring().prepare()
         credentials.make_secret_key(current)
-        address = options["node_address"] or f"http://{current.nodes.host}:{{port}}"
+        scheme = "https" if current.nodes.tls else "http"
+        address = options["node_address"] or f"{scheme}://{current.nodes.host}:{{port}}"
         if options["nodes"] or paths:
             home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
             devices = register_nodes(current, address, paths, actor=ACTOR)

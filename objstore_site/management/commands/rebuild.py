@@ -22,6 +22,7 @@ from core.errors import ConfigurationError, StoreError
 from core.wording import counted
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
+from journal.rebuild.server import serve
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
@@ -52,11 +53,27 @@ class Command(BaseCommand):
             action="store_true",
             help="do not restore access keys; use this if the master key is lost",
         )
+        hosts = parser.add_mutually_exclusive_group()
+        hosts.add_argument(
+            "--serve",
+            action="store_true",
+            help="offer this host's drives to a rebuild on another host",
+        )
+        hosts.add_argument(
+            "--node",
+            metavar="URL",
+            action="append",
+            default=[],
+            help="a host that runs --serve; may be repeated",
+        )
         parser.add_argument("--json", action="store_true", help="print one JSON document")
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             paths = options["drive"] or home_drives(config().home)
+            if options["serve"]:
+                serve(paths, config().nodes, self.stderr.write)
+                return
             if not config().database.url:
                 self._with_own_database()
                 return
@@ -66,6 +83,7 @@ class Command(BaseCommand):
                 paths,
                 accept_gaps=options["accept_gaps"],
                 without_keys=options["without_keys"],
+                nodes=options["node"],
             )
         except StoreError as why:
             raise CommandError(why.message) from None

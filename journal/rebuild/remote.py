@@ -1,0 +1,96 @@
+"""The drives of another host, reached through `rebuild --serve`. A lost host ends the rebuild."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+import msgspec
+import urllib3
+
+from core import clock
+from core.errors import ConfigurationError
+from journal.rebuild.directories import Directory, FoundShard
+from storage_nodes.formats.shard_name import JournalName, ShardName
+from storage_nodes.node import capability, tls
+
+# Surveying a large hard disk takes hours.
+_TIMEOUT = urllib3.Timeout(connect=10, read=24 * 3600)
+
+
+class RemoteHost:
+    def __init__(self, url: str, secret: bytes) -> None:
+        self._url, self._secret = url.strip().rstrip("/"), secret
+        self._pool = urllib3.PoolManager(
+            ssl_context=tls.client_context(secret), maxsize=64, timeout=_TIMEOUT, retries=False
+        )
+        self.downloads = tempfile.TemporaryDirectory(prefix="objstore-rebuild-")
+
+    def directories(self) -> list[Directory]:
+        return [
+            RemoteDirectory(self, *row) for row in self.ask(list[tuple[UUID, UUID, str]], "drives")
+        ]
+
+    def ask(self, result: Any, *words: object) -> Any:
+        with self.request(*words) as response:
+            return msgspec.json.decode(response.data, type=result)
+
+    @contextmanager
+    def request(self, *words: object) -> Iterator[urllib3.BaseHTTPResponse]:
+        body = msgspec.json.encode([str(word) for word in words])
+        granted = capability.issue(
+            self._secret,
+            operation="rebuild",
+            subject=sha256(body).hexdigest(),
+            name=None,
+            now=clock.timestamp(),
+        )
+        headers = {"Authorization": f"Objstore {granted}"}
+        try:
+            with self._pool.request(
+                "POST", f"{self._url}/rebuild", body=body, headers=headers, preload_content=False
+            ) as response:
+                if response.status != 200 and (words[0], response.status) != ("file", 404):
+                    raise urllib3.exceptions.HTTPError(response.read(200).decode(errors="replace"))
+                yield response
+        except (urllib3.exceptions.HTTPError, msgspec.DecodeError, OSError) as error:
+            raise ConfigurationError(
+                f"Cannot use {self._url}, where `objstore rebuild --serve` must run: {error}"
+            ) from None
+
+
+class RemoteDirectory(Directory):
+    """`path` is the drive's path on its own host."""
+
+    def __init__(self, host: RemoteHost, cluster: UUID, drive: UUID, path: str) -> None:
+        self._host, self.cluster, self.drive, self.path = host, cluster, drive, Path(path)
+
+    def journal(self) -> list[JournalName]:
+        return [
+            JournalName.parse(name) for name in self._host.ask(list[str], "journal", self.drive)
+        ]
+
+    def survey(self) -> None:
+        result = tuple[list[FoundShard], list[ShardName], dict[str, str]]
+        self.shards, trashed, self.damaged = self._host.ask(result, "survey", self.drive)
+        self.trashed = dict.fromkeys(trashed, self.path / "trash")
+
+    def file(self, name: ShardName | JournalName) -> Path:
+        """A local copy, which is empty if the host could not open the file."""
+        copy = Path(self._host.downloads.name) / f"{self.drive}-{name}"
+        with self._host.request("file", self.drive, name) as response, copy.open("wb") as out:
+            shutil.copyfileobj(response, out)
+        return copy
+
+    def quarantine(self, name: ShardName, reason: str) -> bool:
+        return bool(self._host.ask(bool, "quarantine", self.drive, name, reason))
+
+    def restore(self, name: ShardName) -> FoundShard | None:
+        found: FoundShard | None = self._host.ask(FoundShard | None, "restore", self.drive, name)
+        return found

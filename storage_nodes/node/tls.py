@@ -1,0 +1,92 @@
+"""Certificates between hosts. The authority's key is derived from the node key, which all share."""
+
+from __future__ import annotations
+
+import hmac
+import ssl
+import tempfile
+from datetime import UTC, datetime
+from functools import cache
+from ipaddress import ip_address
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from core.errors import ConfigurationError
+
+_AUTHORITY = x509.Name.from_rfc4514_string("CN=objstore cluster")
+
+
+def authority_pem(secret: bytes) -> str:
+    only_signs = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
+    return _issue(
+        secret,
+        _AUTHORITY,
+        _authority_key(secret),
+        x509.BasicConstraints(ca=True, path_length=0),
+        only_signs,
+    )
+
+
+def server_pem(secret: bytes, address: str) -> str:
+    """A new private key and its certificate."""
+    try:
+        names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(address))])
+    except ValueError:
+        raise ConfigurationError(
+            f"TLS between hosts needs an IP address, not {address!r}."
+        ) from None
+    key = ec.generate_private_key(ec.SECP256R1())
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
+    return private + _issue(secret, x509.Name.from_rfc4514_string("CN=objstore host"), key, names)
+
+
+def server_context(secret: bytes, address: str) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    with tempfile.NamedTemporaryFile("w") as file:
+        file.write(server_pem(secret, address))
+        file.flush()
+        context.load_cert_chain(file.name)
+    return context
+
+
+@cache
+def client_context(secret: bytes) -> ssl.SSLContext:
+    """It also trusts the system's authorities, for a node behind a proxy."""
+    context = ssl.create_default_context()
+    context.load_verify_locations(cadata=authority_pem(secret))
+    return context
+
+
+def _authority_key(secret: bytes) -> ec.EllipticCurvePrivateKey:
+    # 248 bits are always below the order of the curve.
+    number = int.from_bytes(hmac.digest(secret, b"certificate authority", "sha256")[:31])
+    return ec.derive_private_key(number + 1, ec.SECP256R1())
+
+
+def _issue(
+    secret: bytes,
+    subject: x509.Name,
+    key: ec.EllipticCurvePrivateKey,
+    *critical: x509.ExtensionType,
+) -> str:
+    """Certificates do not expire: they are as good as the node key."""
+    signer = _authority_key(secret)
+    builder = (
+        x509.CertificateBuilder()
+        .issuer_name(_AUTHORITY)
+        .subject_name(subject)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(datetime(2020, 1, 1, tzinfo=UTC))
+        .not_valid_after(datetime(9999, 1, 1, tzinfo=UTC))
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+        .add_extension(
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False
+        )
+    )
+    for extension in critical:
+        builder = builder.add_extension(extension, critical=True)
+    return builder.sign(signer, hashes.SHA256()).public_bytes(Encoding.PEM).decode()
