@@ -89,6 +89,22 @@ def test_only_an_operator_can_act_as_another_user(tenant, kind):
     assert begin_put(borrowed, "key")().etag
 
 
+@pytest.mark.parametrize("kind", ["token", "console", "superuser"])
+def test_a_suspended_operator_cannot_act_as_another_user(tenant, kind):
+    credential, _ = principal("token" if kind == "token" else "console", tenant)
+    own = AccountUser.objects.create(tenant_id=tenant.tenant.id, name="operator", policy={})
+    for model in (ApiToken, ConsoleAccount):
+        model.objects.update(role="operator", user=own)
+    User.objects.update(is_superuser=kind == "superuser")
+    finish = begin_put(credential, "key")
+    AccountUser.objects.filter(pk=own.pk).update(suspended=True)
+
+    with pytest.raises(InvalidAccessKeyId):
+        finish()
+    with pytest.raises(InvalidAccessKeyId):
+        begin_put(credential, "key")
+
+
 def test_the_system_does_not_write_into_a_bucket_that_was_replaced(tenant):
     finish = begin_put(SYSTEM.key_id, "key")
     control.delete(control.get("bucket").id)
