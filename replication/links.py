@@ -61,6 +61,10 @@ def configure(found: Found, rules: ReplicationConfiguration | None) -> None:
             buckets.configure(found, rules)
         wanted = rules.destinations if rules else set()
         Link.objects.filter(bucket_id=bucket.id).exclude(destination__in=wanted).delete()
+        # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
+        others = Link.objects.exclude(remote=None).exclude(bucket__tenant_id=bucket.tenant_id)
+        if taken := others.filter(destination__in=wanted).first():
+            raise AccessDenied(f"Another tenant replicates to {taken.destination}.")
         for arn in wanted:
             Link.objects.get_or_create(
                 bucket_id=bucket.id, destination=arn, remote=remote_of(bucket, arn)

@@ -7,15 +7,18 @@ from typing import Any
 
 from botocore import xform_name
 from botocore.exceptions import ClientError
+from django.db.models import Q
 
 from buckets import control
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.cors import CorsConfiguration, CorsRule
 from buckets.configuration.document import Document
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
+from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core.errors import StoreError
+from objects.models import Version
 
 Json = dict[str, Any]
 
@@ -32,6 +35,10 @@ _LEFT_BEHIND = {
 def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, str]]:
     """Set what the bucket lacks. Yields each setting that was not carried, and why."""
     left_out: dict[str, str] = {}
+    # Every imported version has an ordinal.
+    own_objects = Version.objects.filter(
+        Q(ordinal=None) | Q(replication=REPLICA), bucket_id=bucket.id
+    )
     for name, (operation, convert) in _CARRIED.items():
         try:
             if answer := read(client, operation, bucket.name):
@@ -40,6 +47,8 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                     is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
                     if is_public and "public access block" in left_out:
                         left_out[name] = "It is public, and the public access block was left out."
+                    elif name in ("policy", "lifecycle") and own_objects.exists():
+                        left_out[name] = "It would also apply to objects that were written here."
                     else:
                         control.configure(bucket.id, document, actor=actor)
                 elif bucket.documents[document.KIND] != document.dumps():

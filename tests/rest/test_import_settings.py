@@ -32,3 +32,18 @@ def test_a_public_policy_needs_the_public_access_block(bucket, block_status, eff
 
     assert ("policy" in control.get(bucket).documents) == is_carried
     assert ("policy" not in left_out) == is_carried
+
+
+def test_imported_rules_do_not_expire_objects_that_were_written_here(api, bucket):
+    rules = {"Rules": [{"Status": "Enabled", "Expiration": {"Days": 1}}]}
+
+    class Source:
+        def __getattr__(self, operation):
+            return lambda **_: {
+                "ResponseMetadata": {},
+                **(rules if "lifecycle" in operation else {}),
+            }
+
+    api.put(f"buckets/{bucket}/objects/own", b"x", expect=200)
+    assert list(dict(settings.carry(Source(), control.get(bucket), "import"))) == ["lifecycle"]
+    assert "lifecycle" not in control.get(bucket).documents

@@ -14,7 +14,7 @@ from jobs.step import NotYet
 from objects.models import Version
 from replication import backlog
 from replication.manifest import DIGEST_HEADER
-from replication.models import Link, Transfer
+from replication.models import Link, Remote, Transfer
 from replication.targets.base import Refused
 from replication.targets.local import LocalTarget
 from workers.replicate import replicate
@@ -181,6 +181,15 @@ def test_unusable_destinations_are_refused(api, other, bucket, versioned, target
     )
     link(limited, versioned, (target, {}), expect=403)
     assert not Link.objects.exists()
+
+
+def test_tenants_of_a_shared_remote_cannot_share_a_destination(api, other, versioned, target):
+    Remote.objects.create(name="shared", secret=b"", is_objstore=True)
+    rule = (target, {"destination": "arn:objstore:s3:shared::backup"})
+    link(api, versioned, rule)
+    theirs = other.new_bucket("Enabled")
+    link(other, theirs, rule, expect=403)
+    other.get(f"buckets/{theirs}/replication", expect=404)
 
 
 def send_replica(api, bucket, content, *, damage=0, **fields):
