@@ -25,6 +25,7 @@ from objects.conditions import SOURCE_HEADERS, judge_source
 from objects.ingest.draft import Draft
 from objects.metadata.found import Question
 from objects.services import copy
+from objects.services.write import policy_of_new
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import new_version_header
@@ -89,6 +90,7 @@ async def copy_object(call: Call, store: Store) -> Reply:
     source = parse_source(call.headers["x-amz-copy-source"])
     asked = _asked(call)
     await drafts.authorized(call, store, asked.draft)
+    policy_of_new(call.found, asked.draft.storage_class)  # refused before a missing source is
     found, version = await _look(call, store, source)
     draft = _draft(call, source, found, version, asked)
     authorization.require_for_draft(call.found, call, key_of(call), draft)
