@@ -5,7 +5,10 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
 FIND_PYTHON = bash requirements/interpreter.sh
-PYTEST_WORKERS ?= 2
+# Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.
+COMPILE = $(PYTHON) -m compileall -q $(dir $(wildcard */__init__.py))
+# Three even on two cores, because many tests wait for other processes.
+PYTEST_WORKERS ?= 3
 # Tests run shuffled, the same way each time: what passed here is what passes elsewhere. Other numbers try other orders.
 TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
@@ -49,10 +52,13 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 	@touch $@
 
 test: $(VENV)/.installed-clients ## Run every test on real PostgreSQL and Redis
+	@$(COMPILE)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) $(TESTS)
 
-test-quick: venv ## The unit and architecture tests, without whole clusters (about 3 minutes)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit
+test-quick: venv ## The unit and architecture tests, without start-up, rebuild and clusters
+	@$(COMPILE)
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit \
+		--ignore tests/unit/objstore_site
 
 lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .

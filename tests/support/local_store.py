@@ -35,6 +35,7 @@ from tests.support.repository import REPOSITORY
 
 READY_WITHIN_S = 180.0
 STOP_WITHIN_S = 90.0
+_PORT_BLOCK = 16
 
 Found = TypeVar("Found")
 
@@ -259,13 +260,25 @@ def wait_for(
 
 
 def free_ports(count: int) -> list[int]:
-    """Neighbouring ports that were free a moment ago, below the range the kernel hands out."""
+    """Neighbouring free ports below the kernel's own range, which no other test will be given."""
+    assert count <= _PORT_BLOCK
     for _ in range(200):
-        first = 12_000 + secrets.randbelow(18_000)
+        first = 12_000 + secrets.randbelow(18_000 // _PORT_BLOCK) * _PORT_BLOCK
         ports = list(range(first, first + count))
-        if all(_is_free(port) for port in ports):
+        if all(_is_free(port) for port in ports) and _reserve(first):
             return ports
     raise AssertionError("no free ports")
+
+
+def _reserve(first: int) -> bool:
+    """Until this process ends: a store binds its ports late, and frees them while it restarts."""
+    with socket.socket(socket.AF_UNIX) as lock:
+        try:
+            lock.bind(f"\0objstore-test-ports-{first}")
+        except OSError:
+            return False
+        lock.detach()
+    return True
 
 
 def _is_free(port: int) -> bool:
