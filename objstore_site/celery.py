@@ -16,6 +16,8 @@ from jobs.catalogue import FAMILIES
 from objstore_site.running import reach_running_store
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
+# Django's system checks would load the whole console into beat and every worker.
+default_environment("CELERY_SKIP_CHECKS", "1")
 reach_running_store()
 django.setup()
 
