@@ -48,8 +48,6 @@ async def counted(space: Namespace, key: str) -> tuple[int, int]:
 
 def row(found: Found, key: str, **changes: Any) -> Row:
     """A version without bytes, with columns changed."""
-    bucket = found.bucket
-    assert bucket is not None
-    body = described(new_id(), bucket, key, Draft())
+    body = described(new_id(), found, key, Draft())
     body |= {"size": 0, "etag": "e", "checksums": None, "extents": [], **changes}
     return Row("put", found, key, body)

@@ -39,9 +39,9 @@ def _has(directory: Path, version: str) -> Path:
 
 
 def test_without_any_a_sentence_says_why_and_what_to_install(alone: Path) -> None:
-    with pytest.raises(RuntimeError, match=r"conda-forge gives none: .*apt install postgresql\)"):
+    with pytest.raises(RuntimeError, match=r"conda-forge failed: .*apt install postgresql\)"):
         programs.postgresql(None)
-    with pytest.raises(RuntimeError, match=r"conda-forge gives none: .*apt install redis-server\)"):
+    with pytest.raises(RuntimeError, match=r"conda-forge failed: .*apt install redis-server\)"):
         programs.redis_server()
 
 
