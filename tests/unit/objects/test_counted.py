@@ -20,7 +20,7 @@ from tests.support.namespace import Namespace
 def row(found: Found, key: str) -> Row:
     """A version without bytes."""
     assert found.bucket is not None
-    body = described(new_id(), found.bucket, key, Draft())
+    body = described(new_id(), found, key, Draft())
     return Row("put", found, key, body | {"size": 0, "etag": "e", "checksums": None, "extents": []})
 
 
