@@ -49,11 +49,6 @@ class Terminal:
             or f"{scheme}://{reachable(config.console.host)}:{config.console.port}"
         )
         token = credentials.get("api_token") or "..."
-        cluster, port = config.cluster, config.nodes.port
-        if drives:
-            nodes = f"one on port {port}, with {', '.join(map(_short, drives))}"
-        else:
-            nodes = f"{cluster.nodes} zones with {cluster.drives} drives each, ports {port}-{port + cluster.nodes - 1}"
         if Path(sys.argv[0]).name == "objstore":
             aws, manage = "aws", "objstore"
         else:
@@ -61,7 +56,7 @@ class Terminal:
         if "OBJSTORE_HOME" in config.explicit:
             manage += f" --home {shlex.quote(str(config.home))}"
         key, secret = credentials["access_key"], credentials["secret_key"]
-        no_key = f"unknown; create one with {manage} key create --tenant {cluster.tenant}"
+        no_key = f"unknown; create one with {manage} key create --tenant {config.cluster.tenant}"
         login = f"AWS_ACCESS_KEY_ID={shlex.quote(key or '...')} AWS_SECRET_ACCESS_KEY={shlex.quote(secret or '...')}"
         self._line(
             f"""
@@ -71,7 +66,7 @@ objstore is ready after {self._seconds()}.
   console    {console}/    user admin, {password}
   REST API   {console}/api/v1/docs/
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
-  nodes      {nodes}
+  nodes      {_describe_nodes(config, drives)}
   servers    {servers}
   home       {config.home}    logs in {_short(config.home / "logs")}, key in credentials.json
 
@@ -101,6 +96,14 @@ Ctrl-C stops everything; the next start continues with the same data.
 
     def _seconds(self) -> str:
         return f"{monotonic() - self._began:.1f} s"
+
+
+def _describe_nodes(config: Config, drives: Sequence[Path]) -> str:
+    cluster, port = config.cluster, config.nodes.port
+    if drives:
+        return f"one on port {port}, with {', '.join(map(_short, drives))}"
+    last_port = port + cluster.nodes - 1
+    return f"{cluster.nodes} zones with {cluster.drives} drives each, ports {port}-{last_port}"
 
 
 def _short(path: Path) -> str:
