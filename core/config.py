@@ -100,6 +100,21 @@ class Console:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Oidc:
+    """OpenID Connect, for AssumeRoleWithWebIdentity and for logging in to the dashboard."""
+    issuers: tuple[str, ...] = setting("", "URLs of the issuers whose tokens are accepted, separated by commas. They need https, except on loopback.", kind=text.secure_urls)
+    extra_origins: tuple[str, ...] = setting("", "Other origins that an issuer's keys or token endpoint may be on, such as `https://www.googleapis.com`.", kind=text.secure_urls)
+    ca_file: Path | None = setting("", "PEM certificates to verify issuers with, instead of the public authorities.", kind=text.optional_path)
+    login_issuer: str = setting("", "The issuer for dashboard log-ins, which must be one of `issuers`. Empty turns them off.")
+    login_client_id: str = setting("objstore", "The dashboard's client id at that issuer.")
+    login_client_secret_file: Path | None = setting("", "File with the client's secret. Empty for a public client.", kind=text.optional_path)
+    login_claim: str = setting("sub", "The claim that identifies a console account: `sub`, or `email`, which the issuer must have verified.", kind=text.one_of("sub", "email"))
+
+    def allows(self, issuer: str) -> bool:
+        return issuer.rstrip("/") in self.issuers
+
+
+@dataclass(frozen=True, kw_only=True)
 class Tls:
     """HTTPS on the S3 and console ports. The files are reloaded when they change."""
     cert_file: Path | None = setting("", "PEM certificate chain. Setting it turns TLS on.", kind=text.optional_path)
@@ -254,6 +269,7 @@ class Config:
     redis: Redis
     s3: S3
     console: Console
+    oidc: Oidc
     tls: Tls
     proxy: Proxy
     metrics: Metrics

@@ -162,6 +162,11 @@ SWEEP_UPLOADS = Family(
     does="Aborts stale multipart uploads.",
     every_s=600,
 )
+SWEEP_SESSIONS = Family(
+    name="sweep_sessions",
+    does="Deletes temporary credentials that have expired.",
+    every_s=600,
+)
 EVENTS = Family(
     name="events",
     does="Queues bucket notifications for new changes.",

@@ -15,6 +15,7 @@ from core import clock
 from core.errors import (
     AccessDenied,
     AccountProblem,
+    ExpiredToken,
     InvalidAccessKeyId,
     NoSuchBucket,
     NoSuchKey,
@@ -85,6 +86,8 @@ def check_standing(caller: Caller) -> None:
     if caller.suspended:
         raise AccountProblem()
     if not caller.may_sign(clock.timestamp()):
+        if caller.session is not None and caller.enabled:
+            raise ExpiredToken()
         raise InvalidAccessKeyId(AWSAccessKeyId=caller.key_id)
 
 

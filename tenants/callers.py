@@ -9,6 +9,7 @@ from typing import Any
 from django.db import connection
 
 from tenants.access import grant
+from tenants.iam.compiled import with_iam
 from tenants.keyring import Keyring, keyring
 from tenants.models import AccountUser
 from tenants.policy.parser import ARN_PREFIX, compile_policy
@@ -19,7 +20,7 @@ from tenants.principal import Caller
 CALLER = """
 SELECT k.revision, u.revision, t.revision, c.id, k.secret, k.enabled, k.expires_at, k.scope,
        u.id, u.name, u.is_root, u.policy::text, t.id, t.account_id, t.canonical_id,
-       t.display_name, u.suspended OR t.suspended, t.name
+       t.display_name, u.suspended OR t.suspended, t.name, iam_details(c.id, u.id)
 FROM (SELECT %s::text AS id) c,
      LATERAL (SELECT revision, user_id, enabled, expires_at, NULL AS scope, secret
                 FROM access_key WHERE id = c.id
@@ -40,25 +41,26 @@ def load_caller(credential: str) -> Caller | None:
 def caller_from_row(row: Sequence[Any], keys: Keyring) -> Caller:
     (
         key_id, sealed, enabled, expires_at, scope, user_id, user_name, is_root, policy,
-        tenant_id, account_id, canonical_id, display_name, suspended, tenant_name,
+        tenant_id, account_id, canonical_id, display_name, suspended, tenant_name, details,
     ) = row[3:]  # fmt: skip
-    return Caller(
-        key_id=key_id,
-        secret="" if sealed is None else keys.open(sealed, key_id),
-        enabled=enabled,
-        expires_at=expires_at,
-        user_id=user_id,
-        user_name=user_name,
-        is_root=is_root,
-        policy=compile_policy(json.loads(policy)),
-        tenant_id=tenant_id,
-        account_id=account_id,
-        canonical_id=canonical_id,
-        display_name=display_name,
-        suspended=suspended,
-        tenant_name=tenant_name,
-        scope=None if scope is None else scope_policy(*json.loads(scope)),
-    )
+    fields = {
+        "key_id": key_id,
+        "secret": "" if sealed is None else keys.open(sealed, key_id),
+        "enabled": enabled,
+        "expires_at": expires_at,
+        "user_id": user_id,
+        "user_name": user_name,
+        "is_root": is_root,
+        "policy": compile_policy(json.loads(policy)),
+        "tenant_id": tenant_id,
+        "account_id": account_id,
+        "canonical_id": canonical_id,
+        "display_name": display_name,
+        "suspended": suspended,
+        "tenant_name": tenant_name,
+        "scope": None if scope is None else scope_policy(*json.loads(scope)),
+    }
+    return Caller(**with_iam(fields, details, keys))
 
 
 def scope_policy(scopes: Sequence[str], buckets: Sequence[str]) -> Policy:
@@ -73,19 +75,23 @@ def scope_policy(scopes: Sequence[str], buckets: Sequence[str]) -> Policy:
 def caller_for(user: AccountUser) -> Caller:
     """A user with no particular credential, for evaluating policies. It cannot commit."""
     tenant = user.tenant
-    return Caller(
-        key_id="user:",
-        secret="",
-        enabled=True,
-        expires_at=None,
-        user_id=user.id,
-        user_name=user.name,
-        is_root=user.is_root,
-        policy=compile_policy(user.policy),
-        tenant_id=tenant.id,
-        account_id=tenant.account_id,
-        canonical_id=tenant.canonical_id,
-        display_name=tenant.display_name,
-        suspended=user.suspended or tenant.suspended,
-        tenant_name=tenant.name,
-    )
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT iam_details('', %s)", [user.id])
+        (details,) = cursor.fetchone()
+    fields = {
+        "key_id": "user:",
+        "secret": "",
+        "enabled": True,
+        "expires_at": None,
+        "user_id": user.id,
+        "user_name": user.name,
+        "is_root": user.is_root,
+        "policy": compile_policy(user.policy),
+        "tenant_id": tenant.id,
+        "account_id": tenant.account_id,
+        "canonical_id": tenant.canonical_id,
+        "display_name": tenant.display_name,
+        "suspended": user.suspended or tenant.suspended,
+        "tenant_name": tenant.name,
+    }
+    return Caller(**with_iam(fields, details, keyring()))

@@ -12,6 +12,7 @@ from django.db.models.functions import Now
 from django_otp.models import Device
 
 from core.names import new_id
+from tenants.iam.models import PolicyHolder, iam_arn
 
 
 class Tenant(models.Model):
@@ -54,14 +55,17 @@ class Tenant(models.Model):
         return self.name
 
 
-class AccountUser(models.Model):
+class AccountUser(PolicyHolder):
     """A user of a tenant; what it may do is an IAM policy document."""
+
+    KIND = "user"
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     tenant = models.ForeignKey(Tenant, on_delete=models.PROTECT, related_name="users")
     name = models.TextField()
     is_root = models.BooleanField(default=False)
     policy = models.JSONField(help_text="An IAM policy document.")
+    tags = models.JSONField(default=dict, db_default={}, editable=False)
     suspended = models.BooleanField(default=False)
     revision = models.BigIntegerField(default=0, editable=False)
     created = models.DateTimeField(db_default=Now())
@@ -79,6 +83,11 @@ class AccountUser(models.Model):
 
     def __str__(self) -> str:
         return f"{self.tenant}/{self.name}"
+
+    @property
+    def arn(self) -> str:
+        resource = "root" if self.is_root else f"user{self.path}{self.name}"
+        return iam_arn(self.tenant.account_id, resource)
 
 
 class AccessKey(models.Model):
@@ -146,12 +155,20 @@ class ConsoleAccount(models.Model):
     login = models.OneToOneField("auth.User", on_delete=models.CASCADE, related_name="account")
     user = models.ForeignKey(AccountUser, on_delete=models.CASCADE, related_name="console_accounts")
     role = models.TextField(choices=Role.choices)
+    # Who can log in to this account through OIDC; both are empty if nobody can.
+    oidc_issuer = models.TextField("OIDC issuer", blank=True, default="", db_default="")
+    oidc_subject = models.TextField("OIDC subject", blank=True, default="", db_default="")
     revision = models.BigIntegerField(default=0, editable=False)
 
     class Meta:
         db_table = "console_account"
         constraints = [
-            models.CheckConstraint(condition=Q(role__in=Role.values), name="console_account_role")
+            models.CheckConstraint(condition=Q(role__in=Role.values), name="console_account_role"),
+            models.UniqueConstraint(
+                fields=["oidc_issuer", "oidc_subject"],
+                condition=~Q(oidc_subject=""),
+                name="console_account_oidc",
+            ),
         ]
 
     def __str__(self) -> str:

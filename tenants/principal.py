@@ -1,16 +1,35 @@
 """Who makes a request: an access key, an API token, a console user or the system.
 
 An anonymous request has no caller. Each caller has a credential id, by which look-ups find it and
-commits check it again: the id of an access key, or one made by `token_credential` or
-`console_credential`. Those contain colons, which an access key's id cannot.
+commits check it again: the id of an access key, or one made by `token_credential`,
+`console_credential` or `signing_credential`. Those contain colons, which an access key's id cannot.
 """
 
 from __future__ import annotations
 
+import hashlib
+import hmac
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
+from core.errors import InvalidToken
 from tenants.policy.statements import EVERYONE, Policy
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Session:
+    """What temporary credentials add to a caller."""
+
+    access_key: str
+    token_digest: str
+    # The name of a role's session; None for credentials from GetSessionToken.
+    name: str | None
+    issued_at: datetime
+    # The session can do only what both this and its role allow.
+    policy: Policy | None
+    claims: Mapping[str, Sequence[str]]
 
 
 class Caller:
@@ -20,9 +39,11 @@ class Caller:
         "account_id",
         "arn",
         "canonical_id",
+        "condition_keys",
         "display_name",
         "enabled",
         "expires_at",
+        "iam_policy",
         "is_root",
         "key_id",
         "names",
@@ -30,6 +51,7 @@ class Caller:
         "policy",
         "scope",
         "secret",
+        "session",
         "suspended",
         "tenant_id",
         "user_id",
@@ -54,6 +76,10 @@ class Caller:
         suspended: bool,
         scope: Policy | None = None,
         tenant_name: str = "",
+        path: str = "/",
+        tags: Mapping[str, str] | None = None,
+        iam_policy: Policy | None = None,
+        session: Session | None = None,
     ) -> None:
         self.key_id = key_id
         self.secret = secret
@@ -70,14 +96,28 @@ class Caller:
         self.suspended = suspended
         # A token can do only what both its user and its scope allow.
         self.scope = scope
-        self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else f"user/{user_name}")
+        # `policy` decides about S3, and this about IAM and STS.
+        self.iam_policy = iam_policy or Policy([])
+        self.session = session
+        # For a role's session, `user_id` and `user_name` are those of the role.
+        kind = "role" if self.is_role else "user"
+        self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else kind + path + user_name)
+        self.condition_keys = _condition_keys(self, tags or {})
+        arns = [self.arn]
+        if session is not None and self.is_role:
+            self.arn = f"arn:aws:sts::{account_id}:assumed-role/{user_name}/{session.name}"
+            arns.append(self.arn)
         # How a bucket policy can name this user; and this user or its whole tenant.
-        self.own_names = (EVERYONE, self.arn, self.arn.replace(account_id, tenant_name, 1))
+        self.own_names = (EVERYONE, *arns, *(a.replace(account_id, tenant_name, 1) for a in arns))
         self.names = (*self.own_names, account_id, canonical_id, f"arn:aws:iam::{tenant_name}:root")
 
     def __repr__(self) -> str:
         # Never the secret: a Caller may end up in a traceback.
         return f"Caller({self.key_id}, {self.account_id}/{self.user_name})"
+
+    @property
+    def is_role(self) -> bool:
+        return self.session is not None and self.session.name is not None
 
     def may_sign(self, now: float) -> bool:
         """Whether the key counts at all at that time (seconds since 1970): enabled, not expired,
@@ -88,6 +128,30 @@ class Caller:
             and not self.suspended
             and (self.expires_at is None or now < self.expires_at.timestamp())
         )
+
+
+def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequence[str]]:
+    """The condition keys that depend on the caller alone."""
+    kind, user_id, session = "User", str(caller.user_id), caller.session
+    if caller.is_root:
+        kind, user_id = "Account", caller.account_id
+    elif session is not None and caller.is_role:
+        kind, user_id = "AssumedRole", f"{user_id}:{session.name}"
+    keys: dict[str, Sequence[str]] = {
+        "aws:principalaccount": (caller.account_id,),
+        "aws:principalarn": (caller.arn,),
+        "aws:principalisawsservice": ("false",),
+        "aws:principaltype": (kind,),
+        "aws:userid": (user_id,),
+        "aws:username": (caller.user_name,) if kind == "User" else (),
+        "sts:authentication": ("true" if session else "false",),
+        **{f"aws:principaltag/{name}": (value,) for name, value in tags.items()},
+    }
+    if session is not None:
+        keys |= session.claims
+        keys["aws:multifactorauthpresent"] = ("false",)
+        keys["aws:tokenissuetime"] = (session.issued_at.isoformat(),)
+    return keys
 
 
 # Background jobs and management commands. No policy restricts it.
@@ -120,3 +184,23 @@ def console_credential(login_id: int, user_id: UUID) -> str:
 
 def is_access_key(credential: str) -> bool:
     return ":" not in credential
+
+
+def signing_credential(access_key: str, security_token: str | None) -> str:
+    """The credential that a signature names: with a security token, a temporary one."""
+    return f"session:{access_key}" if security_token else access_key
+
+
+def digest_of_token(security_token: str) -> str:
+    return hashlib.sha256(security_token.encode(errors="replace")).hexdigest()
+
+
+def check_security_token(caller: Caller | None, token: str | None) -> None:
+    """Raise `InvalidToken` unless temporary credentials, and only they, come with their token."""
+    session = caller.session if caller else None
+    if session is None and not token:
+        return
+    if session is None or not hmac.compare_digest(
+        session.token_digest, digest_of_token(token or "")
+    ):
+        raise InvalidToken()

@@ -155,6 +155,16 @@ def words(raw: str) -> tuple[str, ...]:
     return tuple(word.strip() for word in raw.split(",") if word.strip())
 
 
+def secure_urls(raw: str) -> tuple[str, ...]:
+    """URLs without a trailing slash. Plain HTTP is for loopback only."""
+    urls = tuple(url.rstrip("/") for url in words(raw))
+    for parts in map(urlsplit, urls):
+        is_local = parts.scheme == "http" and parts.hostname in ("localhost", "127.0.0.1", "::1")
+        if not (parts.scheme == "https" or is_local) or not parts.hostname or parts.query:
+            raise ValueError("not of the form https://HOST/PATH")
+    return urls
+
+
 def optional_path(raw: str) -> Path | None:
     return path(raw) if raw else None
 

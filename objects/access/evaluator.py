@@ -18,6 +18,7 @@ ROOT = Decision(True, "The caller is the root user of the owning tenant.", "owne
 BY_SYSTEM = Decision(True, "The system is not restricted.", "owner")
 SUSPENDED = Decision(False, "The credential, its user or its tenant is disabled.", "credential")
 OUT_OF_SCOPE = Decision(False, "The token's scope does not include it.", "token_scope")
+OUT_OF_SESSION = Decision(False, "The session policy does not allow it.", "session_policy")
 NOT_DELEGATED = Decision(False, "The user's own policy must allow access to another tenant.")
 OWNER_ONLY = Decision(False, "Only the bucket's tenant can read or change its policy.")
 RESTRICTED = Decision(False, "RestrictPublicBuckets limits a public policy to the bucket's tenant.")
@@ -80,12 +81,17 @@ def _by_identity(request: AccessRequest) -> Decision:
         return SUSPENDED
     if caller.scope and not caller.scope.decide(request.action, request.resource).allowed:
         return OUT_OF_SCOPE
-    if caller.is_root:
-        return ROOT
-    decision = caller.policy.decide(request.action, request.resource, request.values)
+    limit = caller.session.policy if caller.session else None
+    if limit is not None and not _decide(limit, request).allowed:
+        return OUT_OF_SESSION
+    return ROOT if caller.is_root else _decide(caller.policy, request)
+
+
+def _decide(policy: Policy, request: AccessRequest) -> Decision:
+    decision = policy.decide(request.action, request.resource, request.values)
     if decision is NOT_ALLOWED and request.bucket_name is None:
         # Policies written for S3 name all buckets either way.
-        return caller.policy.decide(request.action, "arn:aws:s3:::*", request.values)
+        return policy.decide(request.action, "arn:aws:s3:::*", request.values)
     return decision
 
 

@@ -70,6 +70,8 @@ class AccessRequest:
         """The values of a condition key; empty if it is absent."""
         if self.overrides and key in self.overrides:
             value = self.overrides[key]
+        elif self.caller is not None and key in self.caller.condition_keys:
+            return self.caller.condition_keys[key]
         elif key in _KEYS:
             value = _KEYS[key](self)
         elif key in ("s3:requestobjecttagkeys", "aws:tagkeys"):
@@ -104,33 +106,19 @@ def _copy_source(request: AccessRequest) -> str | None:
     return None if source is None else unquote_plus(source).removeprefix("/")
 
 
-def _principal_type(request: AccessRequest) -> str:
-    if request.caller is None:
-        return "Anonymous"
-    return "Account" if request.caller.is_root else "User"
-
-
-def _user_id(request: AccessRequest) -> str:
-    if request.caller is None:
-        return "anonymous"
-    return request.caller.account_id if request.caller.is_root else str(request.caller.user_id)
-
-
+# A caller's own keys come first, so those about the principal are for anonymous requests here.
 _KEYS: dict[str, Callable[[AccessRequest], str | None]] = {
     "aws:currenttime": lambda r: clock.now().strftime("%Y-%m-%dT%H:%M:%SZ"),
     "aws:epochtime": lambda r: str(int(clock.timestamp())),
-    "aws:principalaccount": lambda r: r.caller.account_id if r.caller else "anonymous",
-    "aws:principalarn": lambda r: r.caller.arn if r.caller else None,
-    "aws:principalisawsservice": lambda r: "false" if r.caller else None,
-    "aws:principaltype": _principal_type,
+    "aws:principalaccount": lambda r: "anonymous",
+    "aws:principaltype": lambda r: "Anonymous",
     "aws:referer": lambda r: r.client.headers.get("referer"),
     "aws:requestedregion": lambda r: r.bucket.region if r.bucket else config().s3.region,
     "aws:resourceaccount": lambda r: r.bucket.account_id if r.bucket else None,
     "aws:securetransport": lambda r: "true" if r.client.secure else "false",
     "aws:sourceip": lambda r: r.client.peer or None,
     "aws:useragent": lambda r: r.client.headers.get("user-agent"),
-    "aws:userid": _user_id,
-    "aws:username": lambda r: r.caller.user_name if r.caller and not r.caller.is_root else None,
+    "aws:userid": lambda r: "anonymous",
     "aws:viaawsservice": lambda r: "false",
     "s3:authtype": lambda r: r.client.auth_type,
     "s3:resourceaccount": lambda r: r.bucket.account_id if r.bucket else None,

@@ -24,7 +24,6 @@ from core.errors import (
     InvalidAccessKeyId,
     InvalidArgument,
     InvalidRequest,
-    InvalidToken,
     PresignedExpiryOutOfRange,
     RequestTimeTooSkewed,
     StoreError,
@@ -40,7 +39,7 @@ from s3.auth.judgement import Recheck, judge, may_begin_again
 from s3.request import hoisted
 from s3.request.target import Hosts
 from s3.wire import Call
-from tenants.principal import Caller, is_access_key
+from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
 
 # These commit nothing that could be decided once more.
 _READS = frozenset({"GET", "HEAD"})
@@ -48,6 +47,8 @@ _NOT_TWICE = frozenset(
     {"authorization", "x-amz-date", "x-amz-content-sha256", "x-amz-security-token"}
 )
 _HASH = "x-amz-content-sha256"
+# `hoisted` has moved a presigned URL's token into the headers.
+TOKEN = "x-amz-security-token"
 
 Claim = sigv2.Claim | sigv4_claim.Claim
 
@@ -102,7 +103,7 @@ class Gate:
             raise
         access_key = None
         if claim is not None:
-            access_key = claim.access_key
+            access_key = signing_credential(claim.access_key, call.headers.get(TOKEN))
             call.auth_type = (
                 "REST-HEADER" if "authorization" in call.headers else "REST-QUERY-STRING"
             )
@@ -148,8 +149,6 @@ class Gate:
             )
         if repeated and (twice := sorted(repeated & _NOT_TWICE)):
             raise InvalidArgument(f"{twice[0]} is given more than once.", argument_name=twice[0])
-        if "x-amz-security-token" in headers or (query and query.get("X-Amz-Security-Token")):
-            raise InvalidToken()
         if in_query:
             return self._from_query(call)
         if authorization.startswith(sigv4_claim.ALGORITHM):
@@ -292,7 +291,8 @@ class Gate:
         """The key exists and made this signature, and may still sign."""
         # Tokens and console users sign nothing but the URLs that the server presigns for them.
         is_presigned = isinstance(claim, sigv4_claim.Claim) and claim.expires_s is not None
-        if caller is None or not (is_presigned or is_access_key(caller.key_id)):
+        check_security_token(caller, call.headers.get(TOKEN))
+        if caller is None or not (is_presigned or caller.session or is_access_key(caller.key_id)):
             raise InvalidAccessKeyId(AWSAccessKeyId=claim.access_key)
         signature: Signature | sigv2.Claim
         if isinstance(claim, sigv2.Claim):
@@ -302,7 +302,7 @@ class Gate:
         else:
             key = sigv4.verify(
                 claim,
-                signing_secret(caller) if is_presigned else caller.secret,
+                signing_secret(caller) if is_presigned and not caller.session else caller.secret,
                 method=call.method,
                 raw_path=call.raw_path,
                 raw_query=call.raw_query,

@@ -88,7 +88,8 @@ def _is_left_to_handler(operation: Operation, call: Call, found: Found, bucket: 
         is_shared = configuration.policy is not None or configuration.acl.grants_beyond()
         return is_shared or (caller is not None and caller.tenant_id == bucket.tenant_id)
     if operation.name == "PutObjectTagging":
-        policies = (configuration.policy, caller.policy if caller else None)
+        limit = caller.session.policy if caller and caller.session else None
+        policies = (configuration.policy, caller.policy if caller else None, limit)
         return any(policy is not None and policy.has_conditions for policy in policies)
     if operation.name in _OF_INITIATOR:
         return authorization.explain(found, call, "s3:PutObject", call.key).allowed

@@ -17,11 +17,10 @@ from core.errors import (
     InvalidArgument,
     InvalidPolicyDocument,
     InvalidRequest,
-    InvalidToken,
     SignatureDoesNotMatch,
 )
 from core.signing import sigv2, sigv4, sigv4_claim
-from tenants.principal import Caller, is_access_key
+from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
 
 _V2_FIELDS = ("awsaccesskeyid", "signature")
 _V4_FIELDS = ("x-amz-credential", "x-amz-signature", "x-amz-algorithm", "x-amz-date")
@@ -38,14 +37,18 @@ class FormSignature:
     signature: str
     policy: str
     scope: tuple[str, str] | None
+    token: str | None = field(default=None, repr=False)
+
+    @property
+    def credential(self) -> str:
+        return signing_credential(self.access_key, self.token)
 
     @classmethod
     def parse(cls, fields: Mapping[str, str], settings: S3) -> FormSignature | None:
         """None for an anonymous form."""
         if fields.keys().isdisjoint(("policy", *_V2_FIELDS, *_V4_FIELDS)):
             return None
-        if fields.get("x-amz-security-token"):
-            raise InvalidToken()
+        token = fields.get("x-amz-security-token")
         is_v2 = not fields.keys().isdisjoint(_V2_FIELDS)
         for name in ("policy", *(_V2_FIELDS if is_v2 else _V4_FIELDS)):
             if not fields.get(name) or not fields[name].isascii():
@@ -59,17 +62,20 @@ class FormSignature:
         ):
             raise InvalidRequest(f"Please sign the form with {sigv4_claim.ALGORITHM}.")
         if is_v2:
-            return cls(fields["awsaccesskeyid"], fields["signature"], fields["policy"], None)
+            return cls(fields["awsaccesskeyid"], fields["signature"], fields["policy"], None, token)
         parts = _CREDENTIAL.fullmatch(fields["x-amz-credential"])
         if parts is None or parts[3] != settings.region:
             raise InvalidArgument(
                 f"Expected KEY/YYYYMMDD/{settings.region}/s3/aws4_request.",
                 argument_name="x-amz-credential",
             )
-        return cls(parts[1], fields["x-amz-signature"], fields["policy"], (parts[2], parts[3]))
+        return cls(
+            parts[1], fields["x-amz-signature"], fields["policy"], (parts[2], parts[3]), token
+        )
 
     def verify(self, caller: Caller | None) -> None:
-        if caller is None or not is_access_key(caller.key_id):
+        check_security_token(caller, self.token)
+        if caller is None or not (caller.session or is_access_key(caller.key_id)):
             raise InvalidAccessKeyId(AWSAccessKeyId=self.access_key)
         signed = self.policy.encode()
         if self.scope is None:

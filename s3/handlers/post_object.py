@@ -67,7 +67,7 @@ async def _authenticate(
 ) -> FormSignature | None:
     signature = FormSignature.parse(fields, store.config.s3)
     call.found = await store.look(
-        Question(signature.access_key if signature else None, call.bucket)
+        Question(signature.credential if signature else None, call.bucket)
     )
     if signature is None:
         return None
@@ -82,7 +82,7 @@ async def _authenticate(
     metrics.auth_success.add()
     call.auth_type, call.signature_version = "POST", ALGORITHM if signature.scope else "AWS"
     if context := request_context.current.get():
-        context.principal = signature.access_key
+        context.principal = signature.credential
     return signature
 
 

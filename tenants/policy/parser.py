@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from core.errors import MalformedPolicy, MalformedPolicyDocument
@@ -21,6 +21,7 @@ _ELEMENTS = {"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", 
 _ACCOUNT = re.compile(r"(?:arn:aws:iam::)?([0-9]{12}|[0-9a-f]{64})(?::root)?")
 # In an ARN, a tenant's name can stand for its account id.
 _IDENTITY = re.compile(r"arn:aws:(iam|sts)::[^:*?]+:(root|(user|role|assumed-role)/[^*?]+)")
+_ACTION = re.compile(r"\*|[A-Za-z0-9*-]+:[A-Za-z0-9*?]+")
 _Document = Mapping[str, Any]
 
 
@@ -58,6 +59,63 @@ def parse_bucket_policy(text: str, bucket: str) -> Policy:
         raise MalformedPolicy(f"Invalid policy: {error}.") from None
 
 
+def parse_identity_policy(text: str) -> Policy:
+    """Compile an inline, managed or session policy that is about to be saved."""
+    return _parse_iam(text, "user_policy", _identity_statement)
+
+
+def parse_trust_policy(text: str) -> Policy:
+    """Compile a role's trust policy. Its statements apply to any resource."""
+    return _parse_iam(text, "trust_policy", _trust_statement)
+
+
+def _parse_iam(
+    text: str, source: str, compile_statement: Callable[[_Document, Decision, bool], Statement]
+) -> Policy:
+    place = ""
+    try:
+        _check_size(text)
+        document = json.loads(text, object_pairs_hook=_without_duplicates)
+        json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
+        statements, sids = [], set()
+        for position, given in enumerate(_listed(document, strict=True, may_be_empty=False)):
+            place = f"statement {position + 1}: "
+            decision = _decision(given, source, position)
+            variables = document.get("Version") == VERSIONS[0]
+            statements.append(compile_statement(given, decision, variables))
+            if given.get("Sid") and given["Sid"] in sids:
+                raise ValueError("another statement has the same Sid")
+            sids.add(given.get("Sid"))
+    except RecursionError:
+        raise MalformedPolicyDocument("Invalid policy: it is nested too deeply.") from None
+    except ValueError as error:
+        raise MalformedPolicyDocument(f"Invalid policy: {place}{error}.") from None
+    return Policy(statements)
+
+
+def _identity_statement(given: _Document, decision: Decision, variables: bool) -> Statement:
+    """Actions of services that do not exist here are accepted, and have no effect."""
+    statement = _statement(given, decision, variables, None)
+    for action in _strings(_either(given, "Action"), "Action"):
+        if not _ACTION.fullmatch(action):
+            raise ValueError(f"the action {action!r} must have the form service:Action")
+        if action.lower().startswith("s3:"):
+            _check_action(action)
+    for resource in _strings(_either(given, "Resource"), "Resource"):
+        if resource != "*" and not resource.startswith("arn:"):
+            raise ValueError(f"the resource {resource!r} must be * or an ARN")
+    return statement
+
+
+def _trust_statement(given: _Document, decision: Decision, variables: bool) -> Statement:
+    if not given.keys().isdisjoint(("Resource", "NotResource", "NotPrincipal")):
+        raise ValueError("a trust policy has no Resource, NotResource or NotPrincipal")
+    for action in _strings(_either(given, "Action"), "Action"):
+        if action != "*" and not action.lower().startswith("sts:"):
+            raise ValueError(f"the action {action!r} must start with sts:")
+    return _statement({**given, "Resource": "*"}, decision, variables, "*")
+
+
 def _check_size(text: str) -> None:
     if (size := len(text.encode())) > MAX_POLICY_BYTES:
         raise ValueError(f"it has {size} bytes; the limit is {MAX_POLICY_BYTES}")
@@ -72,7 +130,7 @@ def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-def _compile(document: object, source: str, *, strict: bool, bucket: str | None = None) -> Policy:
+def _listed(document: object, *, strict: bool, may_be_empty: bool) -> list[Any]:
     if not isinstance(document, Mapping):
         raise ValueError("it must be a JSON object")
     if document.get("Version", VERSIONS[1]) not in VERSIONS:
@@ -81,8 +139,13 @@ def _compile(document: object, source: str, *, strict: bool, bucket: str | None 
         _check_elements(document, {"Version", "Id", "Statement"})
     listed = document.get("Statement")
     listed = [listed] if isinstance(listed, Mapping) else listed
-    if not isinstance(listed, list) or (bucket and not listed):
+    if not isinstance(listed, list) or not (listed or may_be_empty):
         raise ValueError("Statement must be a statement or a list of statements")
+    return listed
+
+
+def _compile(document: Any, source: str, *, strict: bool, bucket: str | None = None) -> Policy:
+    listed = _listed(document, strict=strict, may_be_empty=not bucket)
     variables = document.get("Version") == VERSIONS[0]
     statements = []
     for position, given in enumerate(listed):
@@ -139,10 +202,14 @@ def _check_elements(given: _Document, known: set[str]) -> None:
             raise ValueError(f"{label} must be a string")
 
 
+def _check_action(action: str) -> None:
+    if not any(map(Patterns([action], ignore_case=True).matches, ACTIONS)):
+        raise ValueError(f"unknown action {action!r}")
+
+
 def _check_targets(given: _Document, bucket: str | None) -> None:
     for action in set(_strings(_either(given, "Action"), "Action")) - ACTIONS:
-        if not any(map(Patterns([action], ignore_case=True).matches, ACTIONS)):
-            raise ValueError(f"unknown action {action!r}")
+        _check_action(action)
     for resource in _strings(_either(given, "Resource"), "Resource"):
         if resource != "*" and not resource.startswith(ARN_PREFIX):
             raise ValueError(f"the resource {resource!r} must start with {ARN_PREFIX}")

@@ -67,6 +67,10 @@ class Policy:
             for one in statements
         )
 
+    @property
+    def statements(self) -> Sequence[Statement]:
+        return self._statements
+
     def decide(
         self, action: str, resource: str, context: Context = no_context, names: Collection[str] = ()
     ) -> Decision:

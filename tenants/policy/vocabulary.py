@@ -49,16 +49,23 @@ x-amz-server-side-encryption-aws-kms-key-id x-amz-server-side-encryption-custome
 x-amz-storage-class x-amz-website-redirect-location
 """
 
+_IAM_KEYS = "AWSServiceName PassedToService PermissionsBoundary PolicyARN"
+_STS_KEYS = "authentication ExternalId RoleSessionName"
+# The claims of an OIDC token that are condition keys, as in `login.example.org:sub`.
+CLAIMS = ("amr", "aud", "azp", "email", "groups", "preferred_username", "sub")
+
 ACTIONS = frozenset(f"s3:{name}" for name in _ACTIONS.split())
+_SERVICES = {"aws": _GLOBAL_KEYS, "s3": _S3_KEYS, "iam": _IAM_KEYS, "sts": _STS_KEYS}
 _KEYS = frozenset(
-    f"{service}:{name.lower()}"
-    for service, names in (("aws", _GLOBAL_KEYS), ("s3", _S3_KEYS))
-    for name in names.split()
+    f"{service}:{name.lower()}" for service, names in _SERVICES.items() for name in names.split()
 )
 
 
 def normalize_key(key: str) -> str:
     """Lower-case a condition key, but not the tag name after its slash. ValueError if unknown."""
+    provider, _, claim = key.strip().lower().rpartition(":")
+    if claim in CLAIMS and provider and provider.partition(":")[0] not in _SERVICES:
+        return f"{provider}:{claim}"
     name, slash, tag = key.strip().partition("/")
     if name.lower() + slash not in _KEYS or (slash and not tag):
         raise ValueError(f"unknown condition key {key!r}")

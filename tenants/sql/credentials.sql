@@ -1,5 +1,5 @@
 -- A token or a console user acting as a tenant's user (see tenants/principal.py). No row if it may not
--- act as that user. PL/pgSQL, so that look-ups of access keys do not open these tables.
+-- act as that user. Also temporary credentials. PL/pgSQL, so that look-ups of access keys do not open these tables.
 CREATE OR REPLACE FUNCTION delegated_credential(credential text)
 RETURNS TABLE (revision bigint, user_id uuid, enabled boolean, expires_at timestamptz, scope text)
 LANGUAGE plpgsql STABLE ROWS 1 AS $$
@@ -8,6 +8,10 @@ DECLARE
     own_id text := split_part(credential, ':', 2);
     acts_as uuid;
 BEGIN
+    IF starts_with(credential, 'session:') THEN
+        RETURN QUERY SELECT * FROM session_credential(substr(credential, 9));
+        RETURN;
+    END IF;
     -- A failed cast would fail the other look-ups of the same batch.
     IF credential !~ ('^(token:' || a_uuid || '|console:[0-9]{1,9}):' || a_uuid || '$') THEN
         RETURN;

@@ -1,0 +1,77 @@
+"""Compiles what the SQL function `iam_details` returns into the fields of a `Caller`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from functools import lru_cache
+from typing import Any
+from uuid import UUID
+
+from core.config import config
+from tenants.iam.built_in import BUILT_IN
+from tenants.keyring import Keyring
+from tenants.policy.parser import compile_policy
+from tenants.policy.statements import Policy, Statement
+from tenants.principal import Session
+
+
+def with_iam(fields: dict[str, Any], details_json: str, keys: Keyring) -> dict[str, Any]:
+    """The arguments of `Caller`, given those that the key, user and tenant rows supply."""
+    details = json.loads(details_json)
+    statements = [
+        statement
+        for holder, inline, managed in details["holders"]
+        for name, text in [*sorted(inline.items()), *_documents(managed)]
+        for statement in _statements(text, f"policy {name} of {holder}")
+    ]
+    fields = fields | {"path": details["path"], "tags": details["tags"]}
+    if session := details.get("session"):
+        fields["secret"] = keys.open(bytes.fromhex(session["secret"]), fields["key_id"])
+        fields["session"] = _session(session)
+        if session["issuer"] and not config().oidc.allows(session["issuer"]):
+            fields["enabled"] = False
+    if "role" in details:
+        fields |= {"user_id": UUID(session["role_id"]), "user_name": details["role"]}
+        fields |= {"is_root": False, "policy": Policy([])}
+    # A user's base policy has always been about S3, where `"Action": "*"` must not come to mean
+    # IAM as well. Its Deny statements apply everywhere.
+    base: Sequence[Statement] = fields["policy"].statements
+    denials = [statement for statement in base if not statement.decision.allowed]
+    return fields | {
+        "policy": Policy([*base, *statements]),
+        "iam_policy": Policy([*denials, *statements]),
+    }
+
+
+def _session(row: dict[str, Any]) -> Session:
+    texts = [text for _, text in _documents(row["managed"])] + [row["policy"]]
+    limits = [one for text in texts if text for one in _statements(text, "session policy")]
+    return Session(
+        access_key=row["id"],
+        token_digest=row["token_digest"],
+        name=row["name"] if row["role_id"] else None,
+        issued_at=datetime.fromisoformat(row["created"]),
+        policy=Policy(limits) if row["policy"] or row["policy_arns"] else None,
+        claims=row["claims"],
+    )
+
+
+def _documents(managed: list[list[Any]]) -> Iterator[tuple[str, str]]:
+    for arn, text in managed:
+        if arn in BUILT_IN:
+            yield BUILT_IN[arn].name, BUILT_IN[arn].document
+        elif text is not None:
+            yield arn.rpartition("/")[2], text
+
+
+@lru_cache(maxsize=256)
+def _statements(text: str, label: str) -> tuple[Statement, ...]:
+    """Compiled statements whose decisions name the policy."""
+    named = []
+    for statement in compile_policy(json.loads(text)).statements:
+        reason = statement.decision.reason.replace("the user policy", f"the {label}")
+        named.append(replace(statement, decision=statement.decision._replace(reason=reason)))
+    return tuple(named)

@@ -1,0 +1,85 @@
+-- Temporary credentials, for delegated_credential. No row once the session, or anything that it came
+-- from, is revoked. The revisions are summed because a sum rises in whichever order changes commit.
+CREATE OR REPLACE FUNCTION session_credential(session_id text)
+RETURNS TABLE (revision bigint, user_id uuid, enabled boolean, expires_at timestamptz, scope text)
+LANGUAGE plpgsql STABLE ROWS 1 AS $$
+DECLARE
+    s record;
+    role_revision bigint := 0;
+    key_revision bigint := 0;
+    key_expires_at timestamptz;
+BEGIN
+    SELECT x.user_id, x.role_id, x.source_key_id, x.provider_id, x.parent_id, x.audience, x.expires_at
+    INTO s FROM iam_session x WHERE x.id = session_id;
+    IF NOT FOUND THEN RETURN; END IF;
+    IF s.role_id IS NOT NULL THEN
+        SELECT r.revision INTO role_revision FROM iam_role r WHERE r.id = s.role_id;
+        IF NOT FOUND THEN RETURN; END IF;
+    END IF;
+    IF s.parent_id IS NOT NULL THEN
+        PERFORM FROM session_credential(s.parent_id) p
+        WHERE NOT (SELECT u.suspended OR (SELECT t.suspended FROM tenant t WHERE t.id = u.tenant_id)
+                   FROM account_user u WHERE u.id = p.user_id);
+        IF NOT FOUND THEN RETURN; END IF;
+    END IF;
+    IF s.source_key_id IS NOT NULL THEN
+        SELECT k.revision, k.expires_at INTO key_revision, key_expires_at FROM access_key k
+        WHERE k.id = s.source_key_id AND k.enabled
+          AND NOT (SELECT u.suspended OR (SELECT t.suspended FROM tenant t WHERE t.id = u.tenant_id)
+                   FROM account_user u WHERE u.id = k.user_id);
+    ELSE
+        PERFORM FROM iam_oidc_provider p WHERE p.id = s.provider_id AND p.client_ids ? s.audience;
+    END IF;
+    IF NOT FOUND THEN RETURN; END IF;
+    RETURN QUERY
+    SELECT role_revision + key_revision, s.user_id, true, least(s.expires_at, key_expires_at), NULL::text;
+END
+$$;
+
+-- The default documents of a tenant's managed policies, as [ARN, document] pairs. The document is
+-- null for a built-in policy and for a deleted one.
+CREATE OR REPLACE FUNCTION managed_documents(the_tenant uuid, arns jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (
+        SELECT coalesce(jsonb_agg(jsonb_build_array(arn, (
+            SELECT p.versions -> p.default_version ->> 'document' FROM iam_policy p
+            WHERE p.tenant_id = the_tenant AND lower(p.name) = lower(substring(arn FROM '[^/]*$'))
+              AND NOT starts_with(arn, 'arn:aws:iam::aws:')))), '[]')
+        FROM jsonb_array_elements_text(arns) arn);
+END
+$$;
+
+-- What IAM adds to a caller, in the snapshot that its revisions are read in (tenants/callers.py).
+CREATE OR REPLACE FUNCTION iam_details(credential text, the_user uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    u record;
+    s record;
+    details jsonb := '{}';
+BEGIN
+    SELECT * INTO u FROM account_user WHERE id = the_user;
+    IF starts_with(credential, 'session:') THEN
+        SELECT * INTO s FROM iam_session WHERE id = substr(credential, 9);
+        details := jsonb_build_object('session', to_jsonb(s) || jsonb_build_object(
+            'secret', encode(s.secret, 'hex'),
+            'managed', managed_documents(u.tenant_id, s.policy_arns),
+            'issuer', (SELECT url FROM iam_oidc_provider WHERE id = s.provider_id)));
+        IF s.role_id IS NOT NULL THEN
+            RETURN (
+                SELECT details || jsonb_build_object(
+                    'role', r.name, 'path', r.path, 'tags', r.tags, 'holders', jsonb_build_array(
+                        jsonb_build_array('role ' || r.name, r.inline_policies,
+                                          managed_documents(r.tenant_id, r.attached_policies))))
+                FROM iam_role r WHERE r.id = s.role_id);
+        END IF;
+    END IF;
+    RETURN details || jsonb_build_object('path', u.path, 'tags', u.tags, 'holders', (
+        SELECT jsonb_agg(jsonb_build_array(h.name, h.inline, managed_documents(u.tenant_id, h.attached)))
+        FROM (SELECT 'user ' || u.name, u.inline_policies, u.attached_policies
+              UNION ALL
+              SELECT 'group ' || g.name, g.inline_policies, g.attached_policies
+              FROM iam_membership m JOIN iam_group g ON g.id = m.group_id
+              WHERE m.user_id = the_user) h (name, inline, attached)));
+END
+$$;
