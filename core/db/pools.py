@@ -27,6 +27,7 @@ from psycopg.types.json import set_json_dumps, set_json_loads
 from core.config import Database
 from core.db.conninfo import of_data_path, reapply_options
 from core.db.prepared import Prepared
+from core.db.primary import connect_to_first, split_hosts
 from core.errors import DatabaseUnavailable, SlowDown, UnknownOutcome
 
 LOOKUP, COMMIT, WAITING = "lookup", "commit", "waiting"
@@ -62,7 +63,7 @@ class Lanes:
         misc: int | None = None,
         name: str = "objstore",
     ) -> None:
-        self._conninfo = of_data_path(settings, name)
+        self._conninfos = split_hosts(of_data_path(settings, name))
         # The server gives up first, with an answer; this is for when it does not answer at all.
         self._timeout_s = settings.answer_timeout_s + 5
         self._lanes = {
@@ -212,11 +213,10 @@ class Lanes:
 
     async def _connect(self) -> _Held:
         try:
-            connection = await psycopg.AsyncConnection.connect(
-                self._conninfo, autocommit=True, prepare_threshold=0
-            )
+            connection = await connect_to_first(self._conninfos)
         except psycopg.OperationalError as why:
             raise _ConnectionLost(is_stale=False, is_unsent=True) from why
+        connection.prepare_threshold = 0
         try:
             async with asyncio.timeout(self._timeout_s):
                 await connection.execute(*reapply_options(connection.info.options), prepare=False)

@@ -10,13 +10,15 @@ bootstrap:
   dcs:
     # The shortest lease that Patroni allows. It bounds the failover from a host that is cut off.
     ttl: 20
-    loop_wait: 2
+    loop_wait: 1
     retry_timeout: 5
     # After a crash, promote a standby instead of waiting for recovery.
     primary_start_timeout: 0
     # A commit waits for either standby, and never for none.
     synchronous_mode: quorum
     synchronous_mode_strict: true
+    # The quorum already decides who has every commit. The default of 1 MB could rule out both.
+    maximum_lag_on_failover: 1073741824
     postgresql:
       use_pg_rewind: true
       parameters:

@@ -23,11 +23,12 @@ import requests
 from core.settings.redis_url import RedisAddress
 from objstore_site.local import programs
 from tests.hosts import topology
+from tests.hosts.cut_off import CutOffRequests
 from tests.s3.accounts import patient_client
 from tests.support import campaign
 from tests.support.local_store import wait_for
 
-CUT_S = 35
+CUT_S, MAX_OUTAGE_S = 35, 30
 PROBE_EVERY_S, PROBE_TIMEOUT_S = 0.25, 5
 
 
@@ -37,6 +38,7 @@ class Probe:
     def __init__(self, s3):
         s3.create_bucket(Bucket="probe")
         self.s3, self.sent, self.succeeded, self.stop = s3, 0, {}, threading.Event()
+        self.misses = []
         self.thread = threading.Thread(target=self._run, daemon=True)
         self.thread.start()
 
@@ -59,7 +61,10 @@ class Probe:
         enough = len(self.succeeded) + 8
         wait_for(lambda: len(self.succeeded) >= enough, "writes to resume")
         times = [began, *sorted(at for at in list(self.succeeded.values()) if at > began)]
-        print(f"{fault}: no writes for {max(b - a for a, b in pairwise(times)):.1f} s", flush=True)
+        outage_s = max(b - a for a, b in pairwise(times))
+        print(f"{time.strftime('%X')} {fault}: no writes for {outage_s:.1f} s", flush=True)
+        if outage_s > MAX_OUTAGE_S:
+            self.misses.append(fault)
 
 
 def redis_primary(hosts):
@@ -69,6 +74,8 @@ def redis_primary(hosts):
 
 
 def hurt(hosts, probe, kills):
+    with probe.during("cut a standby briefly"):
+        probe.misses += CutOffRequests(hosts).measure()
     for host in hosts:
         role = "primary" if topology.settled_primary(hosts) is host else "standby"
         with probe.during(f"cut {host.name} ({role})"):
@@ -113,11 +120,13 @@ def run(root, kills):
     for key in probe.succeeded:
         assert probe.s3.get_object(Bucket="probe", Key=key)["Body"].read() == key.encode()
     print(f"{len(probe.succeeded) / probe.sent:.1%} of {probe.sent} probes succeeded")
+    return f"Too slow: {', '.join(probe.misses)}" if probe.misses else None
 
 
 def main():
     parser = argparse.ArgumentParser(prog="make cluster-test", description=__doc__)
     parser.add_argument("--kills", type=int, default=10, help="of the PostgreSQL primary")
+    parser.add_argument("--keep", action="store_true", help="keep the logs even if it passes")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.inside:
@@ -145,7 +154,7 @@ def main():
     status = subprocess.call(
         [*isolated, sys.executable, "-m", "tests.hosts", f"--inside={root}", *sys.argv[1:]]
     )
-    if not status:
+    if not status and not arguments.keep:
         shutil.rmtree(root)
     return status
 

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import socket
 import subprocess
 import tempfile
 from contextlib import contextmanager
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from core.config import config
 from core.db import conninfo
@@ -179,4 +181,19 @@ async def test_commits_through_a_session_pooler_are_durable(server):
         lanes = Lanes(settings_for(url))
 
         assert await lanes.fetch(MISC, "SHOW synchronous_commit") == [("on",)]
+        await lanes.close()
+
+
+async def test_a_silent_host_does_not_delay_the_connection_to_the_primary(server):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        given = conninfo_to_dict(server.url("postgres"))
+        url = make_conninfo(
+            server.url("postgres"),
+            host=f"127.0.0.1,{given['host']}",
+            port=f"{silent.getsockname()[1]},{given.get('port', 5432)}",
+            connect_timeout=3600,
+        )
+        lanes = Lanes(settings_for(url))
+
+        assert await asyncio.wait_for(lanes.fetch(MISC, "SELECT 1"), 60) == [(1,)]
         await lanes.close()
