@@ -28,6 +28,8 @@ x-store: &store
     OBJSTORE_ADMIN_PASSWORD: ${OBJSTORE_ADMIN_PASSWORD:-}
   volumes: &volumes
     - home:/var/lib/objstore
+    # The home is shared for its keys. Each container has its own run/, where it keeps its metrics.
+    - /var/lib/objstore/run
   depends_on: &prepared
     prepare:
       condition: service_completed_successfully
@@ -98,7 +100,7 @@ services:
 
   gateway:
     <<: *store
-    command: ["python", "-m", "objstore_site.serve", "gateway"]
+    command: ["python", "-m", "objstore_site.serve", "gateway", "--with-metrics"]
     ports: ["127.0.0.1:${OBJSTORE_S3_PORT:-9000}:9000"]
     healthcheck:
       test: ["CMD", "python", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:9000/ready', timeout=5)"]
@@ -107,32 +109,36 @@ services:
 
   console:
     <<: *store
-    command: ["python", "-m", "objstore_site.serve", "console"]
+    command: ["python", "-m", "objstore_site.serve", "console", "--with-metrics"]
+    environment:
+      <<: *environment
+      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-journal
     ports: ["127.0.0.1:${OBJSTORE_CONSOLE_PORT:-9001}:9001"]
 
   dispatcher:
     <<: *store
-    command: ["python", "-m", "objstore_site.serve", "dispatcher"]
+    command: ["python", "-m", "objstore_site.serve", "dispatcher", "--with-metrics"]
 
   worker:
     <<: *store
-    command: ["python", "-m", "objstore_site.serve", "worker"]
+    command: ["python", "-m", "objstore_site.serve", "worker", "--with-metrics"]
 
   worker-journal:
     <<: *store
-    command: ["python", "-m", "objstore_site.serve", "worker", "--queues", "journal", "--concurrency", "2"]
+    command: ["python", "-m", "objstore_site.serve", "worker", "--queues", "journal", "--concurrency", "2", "--with-metrics"]
 
   beat:
     <<: *store
     command: ["python", "-m", "objstore_site.serve", "beat"]
 
-  # Sums what the others write to the home they share; asks the gateway whether it is ready.
+  # Sums the metrics ports of the others; asks the gateway whether it is ready.
   metrics:
     <<: *store
     command: ["python", "-m", "objstore_site.serve", "metrics"]
     environment:
       <<: *environment
       OBJSTORE_S3_HOST: gateway
+      OBJSTORE_METRICS_PEERS: *peers
     ports: ["127.0.0.1:${OBJSTORE_METRICS_PORT:-9091}:9091"]
 
 volumes:

@@ -133,6 +133,7 @@ class Metrics:
     host: str = setting("127.0.0.1", "Address of the metrics port.")
     port: int = setting("9091", "Port of `/metrics`, `/health`, `/ready`.", kind=text.port)
     roles: tuple[str, ...] = setting("gateway", "The roles of this home that `/ready` speaks for, such as `node,worker`. A gateway must be ready, and any other role running.")
+    peers: tuple[str, ...] = setting("", "Metrics ports of other homes, as `HOST` or `HOST:PORT`, whose figures are added to this home's.")
     write_every_s: float = setting("1", "How often each process saves its metrics.", kind=text.positive_number)
 
 

@@ -12,15 +12,18 @@ import argparse
 import importlib
 import os
 import runpy
+import signal
+import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from core.config import config, default_environment
+from core.config import config, default_environment, environment
 from core.errors import ConfigurationError
 from core.observability import logs
 from core.settings.flags import consume_flags, settings_parser
 from objstore_site.hosts import membership
+from objstore_site.local import privileges
 from objstore_site.local.drives import node_drives, remembered_drives
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
@@ -109,9 +112,21 @@ def main(argv: Sequence[str] | None = None) -> None:
         logs.set_up(arguments.role, config().logs.level)
         refuse_unusable_settings(config())
         announce(config(), arguments.role)
+        if getattr(arguments, "with_metrics", False):
+            _start_metrics_port(arguments.role)
         ROLES[arguments.role](arguments)
     except ConfigurationError as why:
         sys.exit(f"{arguments.role} cannot start: {why.message}")
+
+
+def _start_metrics_port(role: str) -> None:
+    """In a child process, not a thread: several roles fork, and would inherit its socket."""
+    is_set = "OBJSTORE_METRICS_ROLES" in config().explicit
+    subprocess.Popen(
+        [sys.executable, "-m", "objstore_site.serve", "metrics"],
+        env=environment({} if is_set else {"OBJSTORE_METRICS_ROLES": role}),
+        preexec_fn=privileges.dying_with(os.getpid(), signal.SIGTERM),
+    )
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -123,6 +138,10 @@ def _parser() -> argparse.ArgumentParser:
     roles = parser.add_subparsers(dest="role", required=True)
     for name, role in ROLES.items():
         one = roles.add_parser(name, help=role.__doc__)
+        if name != "metrics":
+            one.add_argument(
+                "--with-metrics", action="store_true", help="also serve this home's metrics port"
+            )
         if name == "node":
             one.add_argument("node", nargs="?", default="", help="short for --number or --name")
             one.add_argument("--number", type=int, default=1, help="node number on this host")

@@ -32,6 +32,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.registry import Collector
 
 from core import clock
+from core.config import config
+from core.observability.peers import Peers
 
 Labels = tuple[str, ...]
 Numbers = dict[str, dict[Labels, Any]]
@@ -182,8 +184,37 @@ def write(directory: Path, process: str) -> None:
 
 
 def exposition(directory: Path) -> str:
-    """The sum over all processes, in Prometheus' text format."""
-    return generate_latest(_Collector(_sums(directory))).decode()
+    """The sum over all processes and `OBJSTORE_METRICS_PEERS`, in Prometheus' text format."""
+    sums = _sums(directory)
+    if names := config().metrics.peers:
+        own = _identity(directory)
+        for home, rows, has_answered in _peers.collect(names):
+            if home != own:
+                lasting = {n: rows[n] for n in rows if _kind(n) in (COUNTER, HISTOGRAM)}
+                _merge(sums, rows if has_answered else lasting)
+    return generate_latest(_Collector(sums)).decode()
+
+
+def export(directory: Path) -> str:
+    """The sum over this home's processes alone, as JSON for its peers."""
+    rows = _to_rows(_sums(directory))
+    return orjson.dumps({"id": _identity(directory), "metrics": rows}).decode()
+
+
+_peers = Peers()
+
+
+def _identity(directory: Path) -> str:
+    """Lasts as long as the counters in the directory, whatever the home's address."""
+    file = directory / "id"
+    with _locked(directory):
+        if not file.exists() or not file.stat().st_size:
+            file.write_text(token_hex(16))
+        return file.read_text()
+
+
+def _to_rows(sums: Numbers) -> dict[str, list[Any]]:
+    return {n: [[list(labels), v] for labels, v in rows.items()] for n, rows in sums.items()}
 
 
 class _Collector(Collector):
@@ -245,9 +276,8 @@ def _retire(directory: Path) -> None:
     for path in [retired, *ended]:
         rows = _load(path)
         _merge(sums, {n: rows[n] for n in rows if _kind(n) in (COUNTER, HISTOGRAM)})
-    kept = {n: [[list(labels), v] for labels, v in rows.items()] for n, rows in sums.items()}
     draft = retired.with_suffix(".draft")
-    draft.write_bytes(orjson.dumps(kept))
+    draft.write_bytes(orjson.dumps(_to_rows(sums)))
     draft.replace(retired)
     for path in ended:
         for suffix in (".json", ".draft", _ALIVE):

@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import FrameType
 
 from core.config import config
-from core.observability import logs, metrics
+from core.observability import logs, metrics, peers
 from objstore_site.processes.readiness import probe_roles
 
 log = logging.getLogger(__name__)
@@ -21,7 +21,7 @@ READY_WITHIN_S = 5
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Three answers; everything else is 404."""
+    """Four answers; everything else is 404."""
 
     server_version = "objstore"
     sys_version = ""
@@ -32,6 +32,8 @@ class Handler(BaseHTTPRequestHandler):
         if path == "/metrics":
             text = metrics.exposition(config().home / "run" / "metrics")
             self._answer(200, text, "text/plain; version=0.0.4; charset=utf-8")
+        elif path == peers.PATH:
+            self._answer(200, metrics.export(config().home / "run" / "metrics"), "application/json")
         elif path == "/health":
             self._answer(200, "OK\n")
         elif path == "/ready":

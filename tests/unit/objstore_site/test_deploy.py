@@ -45,6 +45,7 @@ def test_every_volume_is_declared() -> None:
         volume.partition(":")[0]
         for service in COMPOSE["services"].values()
         for volume in service.get("volumes", [])
+        if ":" in volume
     }
 
     assert used == set(COMPOSE["volumes"])

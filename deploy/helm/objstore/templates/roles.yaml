@@ -19,16 +19,13 @@ spec:
       containers:
         - name: {{ $role }}
           command: [objstore, serve]
-          args: {{ toJson .args }}
+          args: {{ append .args "--with-metrics" | toJson }}
+          ports: [{name: metrics, containerPort: 9091}]
           resources: {{ default dict .resources | toJson }}
           {{- with .port }}
           # Not /ready: it fails without Redis, which would take every gateway out of service.
           readinessProbe: {tcpSocket: {port: {{ . }}}}
           {{- end }}
-          {{- include "objstore.container" $ | nindent 10 }}
-        - name: metrics
-          command: [objstore, serve, metrics, --set, metrics.roles={{ first .args }}]
-          ports: [{name: metrics, containerPort: 9091}]
           {{- include "objstore.container" $ | nindent 10 }}
 {{- with .port }}
 ---

@@ -1,0 +1,49 @@
+"""Metrics of homes that share no directory."""
+
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager, suppress
+
+import requests
+
+from core.config import override
+from core.observability import metrics
+from tests.support.local_store import free_ports, wait_for
+from tests.support.repository import REPOSITORY
+from tests.unit.core.test_metrics import living
+
+
+def is_up(port):
+    with suppress(requests.ConnectionError):
+        return requests.get(f"http://127.0.0.1:{port}/health", timeout=30).ok
+
+
+@contextmanager
+def metrics_port(home, port):
+    command = [sys.executable, "-m", "objstore_site.serve", "metrics", f"--home={home}"]
+    with subprocess.Popen([*command, f"--metrics-port={port}"], cwd=REPOSITORY) as process:
+        try:
+            wait_for(lambda: is_up(port), "the metrics port")
+            yield
+        finally:
+            process.terminate()
+
+
+def test_peers_count_once_and_their_counters_outlast_them(tmp_path):
+    ports, directories = free_ports(3), [tmp_path / name / "run" / "metrics" for name in "ab"]
+    # Itself, another home under two names, a port that is closed and one that is invalid.
+    peers = (*(f"127.0.0.1:{port}" for port in ports), f"localhost:{ports[1]}", "127.0.0.1:x")
+    with override(metrics={"peers": peers}):
+        with ExitStack() as running:
+            for directory, port, count in zip(directories, ports, (1, 10), strict=False):
+                directory.mkdir(parents=True)
+                rows = {one.name: [[[], count]] for one in (metrics.put_objects, metrics.in_flight)}
+                running.enter_context(living(directory, rows, "gateway"))
+                running.enter_context(metrics_port(directory.parents[1], port))
+            together = metrics.exposition(directories[0])
+        afterwards = metrics.exposition(directories[0])
+
+    assert "\ns3_put_object_total 11.0\n" in together
+    assert "\ns3_requests_in_flight 11.0\n" in together
+    assert "\ns3_put_object_total 11.0\n" in afterwards
+    assert "\ns3_requests_in_flight 0.0\n" in afterwards
