@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 from dataclasses import dataclass
 
 from core.config import Config
@@ -12,7 +13,6 @@ from objstore_site.local.postgres import EmbeddedPostgres, create_database, is_a
 from objstore_site.local.redis import EmbeddedRedis
 from objstore_site.processes.safety import connections_needed
 from objstore_site.running import Servers
-from storage_nodes.node import tls
 from storage_nodes.node.keyfile import load
 
 # Room for an operator's commands beside what the store opens.
@@ -37,11 +37,11 @@ class LocalServers:
         host = membership.read(home.path)
         if host is not None:
             allowed *= SHARED_BY_HOSTS
-        pem = (
-            tls.server_pem(load(config.nodes.key_file).secret, host.address)
-            if host and host.authority
-            else ""
-        )
+        pem = ""
+        if host and host.authority:
+            # By name: without TLS, the runner does not need the cryptography package.
+            tls = importlib.import_module("storage_nodes.node.tls")
+            pem = tls.server_pem(load(config.nodes.key_file).secret, host.address)
         postgres = EmbeddedPostgres(
             home.database,
             sockets / "postgresql",

@@ -5,6 +5,7 @@ that cannot be made is one sentence (ConfigurationError). A drive that is not th
 """
 
 import asyncio
+import importlib
 import json
 import logging
 import os
@@ -18,7 +19,7 @@ from aiohttp import web
 
 from core.config import Config
 from core.errors import ConfigurationError
-from storage_nodes.node import added_drives, invitations, tls
+from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from storage_nodes.node.http_door import HttpDoor
@@ -67,7 +68,7 @@ async def run(options: NodeOptions, config: Config) -> None:
     await runner.setup()
     # The port first: of two daemons started by mistake, the second stops before it touches a drive
     # or the other's socket.
-    context = tls.server_context(key.secret, options.host) if config.nodes.tls else None
+    context = _tls_context(key.secret, options.host) if config.nodes.tls else None
     address = await _listen(runner, options.host, options.port, context)
     slots.watch()
     local = LocalDoor(slots, key, options.socket)
@@ -78,6 +79,14 @@ async def run(options: NodeOptions, config: Config) -> None:
     await runner.cleanup()
     slots.close()
     log.info("node stopped", extra={"node": options.name})
+
+
+def _tls_context(secret: bytes, host: str) -> SSLContext:
+    # By name: the cryptography package would take 3 MiB in every node without TLS.
+    context: SSLContext = importlib.import_module("storage_nodes.node.tls").server_context(
+        secret, host
+    )
+    return context
 
 
 async def _invitation(state: Path, request: web.Request) -> web.Response:
