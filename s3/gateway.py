@@ -38,6 +38,7 @@ from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
 from s3.handlers import absent, cors
 from s3.matching import is_ignored, match
+from s3.query import api as query_api
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
 from s3.request import headers as request_headers
 from s3.request import hoisted, target
@@ -203,10 +204,15 @@ class Gateway:
         else:
             call.bucket, call.key = target.split_path(call.raw_path, self._hosts.bucket(host))
             level = "object" if call.key is not None else "bucket" if call.bucket else "service"
-        call.operation = self._find(call.method, level, call.query, call.headers)
+        if level == "service" and query_api.is_query(call):
+            call.operation = query_api.OPERATION
+        else:
+            call.operation = self._find(call.method, level, call.query, call.headers)
 
     def _error(self, call: Call, error: StoreError) -> Reply:
         metrics.errors.add((error.code, call.operation.name))
+        if call.operation.handler is query_api.serve:
+            return query_api.error_reply(call, error)
         return error_reply(
             error,
             resource=call.resource,

@@ -15,7 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.s3.accounts import create_account
+from tests.s3.accounts import create_account, create_user
 from tests.support.local_store import LocalStore
 
 USERS = ("MAIN", "ALT", "TENANT", "IAM", "IAM_ROOT", "IAM_ALT_ROOT")
@@ -38,8 +38,12 @@ def suite_environment(store: LocalStore) -> dict[str, str]:
         "S3_SECURE": "False",
         "S3_STORAGE_CLASSES": "STANDARD_IA,GLACIER",
     }
-    for user in USERS:
-        account = create_account(store, user.lower().replace("_", "-"))
+    names = {user: user.lower().replace("_", "-") for user in USERS if user != "ALT"}
+    accounts = {user: create_account(store, name) for user, name in names.items()}
+    # The S3 cases take ALT for another account, and its user id for a canonical id. The IAM cases
+    # take it for a user in the account of IAM, and its user id for a user name.
+    accounts["ALT"] = create_user(store, accounts["IAM"], accounts["IAM"].canonical_id, "admin")
+    for user, account in accounts.items():
         environment |= {
             f"S3_{user}_ACCESS_KEY": account.access_key,
             f"S3_{user}_SECRET_KEY": account.secret_key,
@@ -47,6 +51,7 @@ def suite_environment(store: LocalStore) -> dict[str, str]:
             f"S3_{user}_DISPLAY_NAME": account.display_name,
             f"S3_{user}_EMAIL": account.email,
         }
+    environment["S3_IAM_ROOT_USER_ID"] = accounts["IAM_ROOT"].account_id
     return environment
 
 

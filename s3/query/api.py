@@ -1,0 +1,133 @@
+"""The entry of the query APIs: recognizes a request, authenticates it and runs its action."""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import Any
+
+from django.db import transaction
+
+from core import request_context
+from core.errors import (
+    InvalidAction,
+    OperationNotImplemented,
+    StoreError,
+)
+from core.io.streams import read_all
+from core.observability import metrics
+from objects.store import Store
+from s3.query import iam, iam_policies, sts, wire
+from s3.query.authentication import authenticate, usable
+from s3.query.wire import Parameters, Result
+from s3.wire import Call, Operation, Reply
+from tenants.callers import load_caller
+from tenants.iam.actors import Actor, Keys, lock_tenant
+from tenants.principal import Caller
+
+MAX_BODY_BYTES = 128 << 10
+ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS, "sts": sts.ACTIONS}
+
+_WEB_IDENTITY = "AssumeRoleWithWebIdentity"
+_SERVICES = {name: service for service in ACTIONS for name in ACTIONS[service]}
+_SERVICES[_WEB_IDENTITY] = "sts"
+# Ignoring one of these would grant more than the client asked for.
+_UNSUPPORTED = ("PermissionsBoundary", "SerialNumber", "TokenCode", "SourceIdentity", "ProviderId")
+# An issuer that is slow must not occupy the threads that other requests use.
+_verifiers = ThreadPoolExecutor(2, "oidc")
+
+
+def is_query(call: Call) -> bool:
+    """Whether a request for `/` is for IAM or STS."""
+    if "Action" in call.query:
+        return call.method in ("GET", "POST")
+    is_form = call.headers.get("content-type", "").startswith("application/x-www-form-urlencoded")
+    return call.method == "POST" and is_form
+
+
+def error_reply(call: Call, error: StoreError) -> Reply:
+    return wire.error_reply(error, _SERVICES.get(call.operation.name, "iam"), call.request_id)
+
+
+async def serve(call: Call, store: Store) -> Reply:
+    body = await read_all(call.body, MAX_BODY_BYTES) if call.method == "POST" else b""
+    parameters = Parameters.parse(call.raw_query, body)
+    action = parameters.get("Action", "")
+    if action not in _SERVICES:
+        raise InvalidAction(f"The action {action[:64]!r} is not supported.")
+    service = _SERVICES[action]
+    call.operation = replace(OPERATION, name=action)
+    if context := request_context.current.get():
+        context.operation = action
+    for name in parameters.keys() & _UNSUPPORTED:
+        raise OperationNotImplemented(f"{name} is not supported.")
+    keys = _request_keys(call)
+    if action == _WEB_IDENTITY:
+        token = parameters["WebIdentityToken"]
+        claims = await asyncio.get_running_loop().run_in_executor(_verifiers, _verify, token)
+        result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
+    else:
+        caller = await _authenticated(call, store, service, body)
+        if action.startswith(("Get", "List")) and action != "GetSessionToken":
+            result = await store.ask(_run, caller, keys, action, parameters)
+        else:
+            result = await store.control(_run_change, caller, keys, action, parameters)
+    return wire.success(service, action, result, call.request_id)
+
+
+async def _authenticated(call: Call, store: Store, service: str, body: bytes) -> Caller:
+    try:
+        caller = call.caller = await authenticate(call, store, service, body)
+    except StoreError:
+        metrics.auth_failure.add()
+        raise
+    metrics.auth_success.add()
+    if context := request_context.current.get():
+        context.principal = caller.key_id
+    return caller
+
+
+def _run(caller: Caller, keys: Keys, action: str, parameters: Parameters) -> Result:
+    return ACTIONS[_SERVICES[action]][action](Actor.of_caller(caller, keys), parameters)
+
+
+@transaction.atomic
+def _run_change(caller: Caller, keys: Keys, action: str, parameters: Parameters) -> Result:
+    """The caller is read again, since its permissions may have been revoked while it waited."""
+    if _SERVICES[action] == "iam":
+        lock_tenant(caller.tenant_id)
+    return _run(usable(load_caller(caller.key_id)), keys, action, parameters)
+
+
+def _verify(token: str) -> Any:
+    # Gateways that see no web identity never load the JWT and HTTP libraries.
+    return importlib.import_module("tenants.iam.oidc").verify(token)
+
+
+def _request_keys(call: Call) -> Keys:
+    values = {
+        "aws:sourceip": call.peer,
+        "aws:securetransport": "true" if call.secure else "false",
+        "aws:useragent": call.headers.get("user-agent"),
+        "aws:referer": call.headers.get("referer"),
+    }
+    return {key: [value] for key, value in values.items() if value}
+
+
+# `serve` authenticates, because the signature covers the body.
+OPERATION = Operation(
+    name="Query",
+    method="POST",
+    level="service",
+    query=(),
+    optional=(),
+    header="",
+    action="",
+    wants_version=False,
+    body="form",
+    handler=serve,
+    public=True,
+    rechecked=False,
+)

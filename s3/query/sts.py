@@ -1,0 +1,71 @@
+"""The actions of STS."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from core.errors import OperationNotImplemented
+from s3.query.shapes import Action
+from s3.query.wire import Parameters, Result
+from tenants.iam import sessions
+from tenants.iam.actors import Actor, Keys
+
+
+def get_caller_identity(actor: Actor, given: Parameters) -> Result:
+    caller = actor.caller
+    assert caller is not None
+    (user_id,) = caller.condition_keys["aws:userid"]
+    return {"Arn": caller.arn, "UserId": user_id, "Account": caller.account_id}
+
+
+def get_session_token(actor: Actor, given: Parameters) -> Result:
+    return _issued(sessions.get_session_token(actor, given.integer("DurationSeconds")))
+
+
+def assume_role(actor: Actor, given: Parameters) -> Result:
+    return _issued(sessions.assume_role(actor, _role_request(given), given.get("ExternalId")))
+
+
+def assume_role_with_web_identity(
+    claims: Mapping[str, Any], given: Parameters, keys: Keys
+) -> Result:
+    issued = sessions.assume_role_with_web_identity(claims, _role_request(given), keys)
+    return _issued(issued) | {
+        "SubjectFromWebIdentityToken": claims["sub"],
+        "Provider": claims["iss"],
+        "Audience": issued.session.audience,
+    }
+
+
+def _role_request(given: Parameters) -> sessions.RoleRequest:
+    if given.tags():
+        raise OperationNotImplemented("Session tags are not supported.")
+    return sessions.RoleRequest(
+        arn=given["RoleArn"],
+        session_name=given["RoleSessionName"],
+        duration_s=given.integer("DurationSeconds"),
+        policy=given.get("Policy"),
+        policy_arns=given.members("PolicyArns", ".arn"),
+    )
+
+
+def _issued(issued: sessions.Credentials) -> dict[str, Any]:
+    session = issued.session
+    assumed = {"Arn": session.arn, "AssumedRoleId": f"{session.role_id}:{session.name}"}
+    return {
+        "Credentials": {
+            "AccessKeyId": session.id,
+            "SecretAccessKey": issued.secret,
+            "SessionToken": issued.token,
+            "Expiration": session.expires_at,
+        },
+        "AssumedRoleUser": assumed if session.role_id else None,
+    }
+
+
+ACTIONS: dict[str, Action] = {
+    "AssumeRole": assume_role,
+    "GetCallerIdentity": get_caller_identity,
+    "GetSessionToken": get_session_token,
+}

@@ -1,0 +1,172 @@
+"""Finding, listing, creating, changing and deleting IAM's named entities."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, TypeVar
+
+from django.db import IntegrityError
+from django.db.models import F, QuerySet
+
+from core.errors import DeleteConflict, EntityAlreadyExists, NoSuchEntity
+from tenants.iam import limits
+from tenants.iam.actors import Actor, Keys, change
+from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
+from tenants.models import AccountUser, Tenant
+from tenants.policy.parser import parse_trust_policy
+
+Holder = AccountUser | IamGroup | IamRole
+Entity = Holder | ManagedPolicy | OidcProvider
+E = TypeVar("E", bound=Entity)
+
+HOLDERS: tuple[type[Holder], ...] = (AccountUser, IamGroup, IamRole)
+
+_CHECKS: dict[str, Callable[[Any], Any]] = {
+    "path": limits.check_path,
+    "tags": limits.check_tags,
+    "description": lambda text: limits.check_text("description", text, 1000),
+    "trust_policy": lambda text: limits.check_document(text, parse_trust_policy),
+    "max_session_s": lambda seconds: limits.check_range(
+        "max_session_s", seconds, limits.SESSION_DEFAULT_S, limits.ROLE_SESSION_MAX_S
+    ),
+}
+
+
+def noun(model: type[Entity]) -> str:
+    """How IAM's operations name the kind, as in `CreateUser`."""
+    return "OpenIDConnectProvider" if model is OidcProvider else model.KIND.capitalize()
+
+
+def rows(tenant: Tenant, model: type[E]) -> QuerySet[Any]:
+    """The root user is left out, so that no IAM permission reaches its keys."""
+    found: QuerySet[Any] = model.objects.select_related("tenant").filter(tenant=tenant)
+    return found.filter(is_root=False) if model is AccountUser else found
+
+
+def lookup(tenant: Tenant, model: type[E], name: str) -> E | None:
+    """Names ignore case, but users made outside IAM may differ in nothing else."""
+    if not limits.is_storable(name):
+        return None
+    alike: list[E] = list(rows(tenant, model).filter(name__iexact=name))
+    exact = [entity for entity in alike if entity.name == name]
+    return next(iter(exact), alike[0] if len(alike) == 1 else None)
+
+
+def find(actor: Actor, model: type[E], name: str, operation: str, keys: Keys | None = None) -> E:
+    """The entity, if the actor may call `operation` on it."""
+    entity = lookup(actor.tenant, model, name)
+    arn = entity.arn if entity else iam_arn(actor.tenant.account_id, f"{model.KIND}/{name}")
+    actor.require(operation, arn, keys)
+    if entity is None:
+        raise NoSuchEntity(f"There is no {model.KIND} {name[:128]!r}.")
+    return entity
+
+
+def listing(actor: Actor, model: type[E], path_prefix: str = "/") -> QuerySet[Any]:
+    operation = "ListPolicies" if model is ManagedPolicy else f"List{noun(model)}s"
+    actor.require(operation, iam_arn(actor.tenant.account_id, f"{model.KIND}{path_prefix or '/'}"))
+    found = rows(actor.tenant, model)
+    return found if model is OidcProvider else found.filter(path__startswith=path_prefix)
+
+
+@change
+def create(actor: Actor, model: type[E], name: str, **fields: Any) -> E:
+    """`fields` are the model's. A user starts without permissions."""
+    if model is not OidcProvider:
+        limits.check_name(model.KIND, name)
+    fields = _checked(fields) | ({"policy": {"Statement": []}} if model is AccountUser else {})
+    entity: Any = model(tenant=actor.tenant, name=name, **fields)
+    actor.require(f"Create{noun(model)}", entity.arn)
+    if fields.get("tags"):
+        # Tags can grant access, through aws:PrincipalTag.
+        actor.require(f"Tag{noun(model)}", entity.arn, _tag_keys(fields["tags"]))
+    count = rows(actor.tenant, model).count() + 1
+    limits.check_count(f"of the kind {model.KIND}", count, limits.PER_TENANT[model.KIND])
+    _save_named(entity, None)
+    actor.record("create", entity, **fields)
+    entity.refresh_from_db(fields=["created"])
+    return entity  # type: ignore[no-any-return]
+
+
+@change
+def update(actor: Actor, model: type[E], name: str, operation: str, /, **changes: Any) -> E:
+    """Set fields of the model. Moving or renaming needs the permission on both ARNs."""
+    entity = find(actor, model, name, operation)
+    if "name" in changes:
+        limits.check_name(model.KIND, changes["name"])
+    changes = {key: new for key, new in _checked(changes).items() if new != getattr(entity, key)}
+    if changes:
+        actor.record("change", entity, **changes)
+        for key, value in changes.items():
+            setattr(entity, key, value)
+        actor.require(operation, entity.arn)
+        _save_named(entity, list(changes))
+    return entity
+
+
+@change
+def retag(
+    actor: Actor, model: type[Entity], name: str, add: Mapping[str, str], remove: Iterable[str] = ()
+) -> None:
+    removed = list(remove)
+    operation = f"{'Untag' if removed else 'Tag'}{noun(model)}"
+    keys = {"aws:tagkeys": removed} if removed else _tag_keys(add)
+    entity: Any = find(actor, model, name, operation, keys)
+    kept = {key: value for key, value in entity.tags.items() if key not in removed}
+    entity.tags = limits.check_tags(kept | dict(add))
+    entity.save(update_fields=["tags"])
+    actor.record("change", entity, tags=entity.tags)
+
+
+@change
+def delete(actor: Actor, model: type[Entity], name: str, *, force: bool = False) -> None:
+    """Without `force`, a user, group or role must have nothing left that belongs to it."""
+    entity = find(actor, model, name, f"Delete{noun(model)}")
+    if isinstance(entity, Holder) and not force and (left := _dependents(entity)):
+        raise DeleteConflict(f"Remove the {model.KIND}'s {' and '.join(left)} first.")
+    if isinstance(entity, IamGroup):
+        touch(members(entity))
+    actor.record("delete", entity)
+    entity.delete()
+
+
+def members(group: IamGroup) -> QuerySet[AccountUser]:
+    return AccountUser.objects.select_related("tenant").filter(memberships__group=group)
+
+
+def touch(found: QuerySet[Any]) -> None:
+    """Raise the revisions of users or roles, so that their cached permissions are read again."""
+    found.update(name=F("name"))
+
+
+def _dependents(holder: Holder) -> list[str]:
+    found: dict[str, object] = {
+        "inline policies": holder.inline_policies,
+        "attached policies": holder.attached_policies,
+    }
+    if not isinstance(holder, IamRole):
+        found["group memberships"] = holder.memberships.exists()
+    if isinstance(holder, AccountUser):
+        found["access keys"] = holder.keys.exists()
+        found["API tokens"] = holder.tokens.filter(revoked=False).exists()
+        found["console accounts"] = holder.console_accounts.exists()
+    return [what for what, exists in found.items() if exists]
+
+
+def _checked(fields: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: _CHECKS[key](value) if key in _CHECKS else value for key, value in fields.items()}
+
+
+def _tag_keys(tags: Mapping[str, str]) -> Keys:
+    return {"aws:tagkeys": list(tags)} | {f"aws:requesttag/{k}": [v] for k, v in tags.items()}
+
+
+def _save_named(entity: Any, columns: list[str] | None) -> None:
+    taken = EntityAlreadyExists(f"There is already a {entity.KIND} {entity.name!r}.", field="name")
+    others = type(entity).objects.filter(tenant=entity.tenant, name__iexact=entity.name)
+    if (columns is None or "name" in columns) and others.exclude(pk=entity.pk).exists():
+        raise taken
+    try:
+        entity.save(update_fields=columns)
+    except IntegrityError:
+        raise taken from None

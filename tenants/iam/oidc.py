@@ -1,0 +1,145 @@
+"""Verifies the tokens of the OIDC issuers that the operator allows.
+
+Nothing is fetched for any other issuer, and redirects are not followed.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from time import monotonic
+from typing import Any
+from urllib.parse import urlsplit
+
+import requests
+from joserfc import jws, jwt
+from joserfc.errors import ExpiredTokenError, InvalidKeyIdError, JoseError
+from joserfc.jwk import KeySet
+
+from core import clock
+from core.config import config
+from core.errors import ExpiredTokenException, IDPCommunicationError, InvalidIdentityToken
+from tenants.iam import limits
+
+log = logging.getLogger(__name__)
+
+TIMEOUT_S = 5
+MAX_TOKEN_LENGTH = 20_000
+MAX_DOCUMENT_BYTES = 1 << 20
+# A key that the issuer has withdrawn is accepted for at most this long.
+KEYS_MAX_AGE_S = 300
+# Anyone can present an unknown key id, so that must not cause a request each time.
+REFETCH_AFTER_S = 10
+LEEWAY_S = 60
+ALGORITHMS = [f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (256, 384, 512)]
+
+_MALFORMED = (JoseError, ValueError, TypeError, KeyError, AttributeError, RecursionError)
+
+
+@dataclass(frozen=True)
+class Discovery:
+    metadata: Mapping[str, Any]
+    keys: KeySet
+    fetched_at: float
+
+
+@dataclass
+class _Issuer:
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    discovery: Discovery | None = None
+    tried_at: float = float("-inf")
+
+
+# Bounded by the setting.
+_issuers: dict[str, _Issuer] = {}
+
+
+def verify(token: str) -> dict[str, Any]:
+    """The claims of a signed, current token. Its audience is for the caller to check.
+
+    An e-mail address is left out unless the issuer has verified it.
+    """
+    token = token.strip().removeprefix("\ufeff")
+    try:
+        if len(token) > MAX_TOKEN_LENGTH:
+            raise InvalidIdentityToken(f"A token has at most {MAX_TOKEN_LENGTH} characters.")
+        registry = jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
+        issuer = json.loads(jws.extract_compact(token.encode(), registry=registry).payload)["iss"]
+        try:
+            claims = jwt.decode(token, discover(issuer).keys, registry=registry).claims
+        except InvalidKeyIdError:
+            keys = discover(issuer, max_age_s=REFETCH_AFTER_S).keys
+            claims = jwt.decode(token, keys, registry=registry).claims
+        required: Any = {name: {"essential": True} for name in ("sub", "aud", "exp")}
+        now = int(clock.timestamp())
+        jwt.JWTClaimsRegistry(now=now, leeway=LEEWAY_S, **required).validate(claims)
+        if not 0 < len(claims["sub"]) <= 255 or not limits.is_storable(claims["sub"]):
+            raise InvalidIdentityToken("The token's subject is not valid.")
+    except ExpiredTokenError:
+        raise ExpiredTokenException() from None
+    except _MALFORMED:
+        raise InvalidIdentityToken() from None
+    if claims.get("email_verified") not in (True, "true"):
+        claims.pop("email", None)
+    return claims
+
+
+def discover(issuer: str, max_age_s: float = KEYS_MAX_AGE_S) -> Discovery:
+    """An allowed issuer's metadata and keys."""
+    if not config().oidc.allows(issuer):
+        raise InvalidIdentityToken("The operator does not allow this issuer.")
+    issuer = issuer.rstrip("/")
+    state = _issuers.setdefault(issuer, _Issuer())
+    known = state.discovery
+    if known is not None and monotonic() - known.fetched_at < max_age_s:
+        return known
+    with state.lock:
+        if monotonic() - state.tried_at >= REFETCH_AFTER_S:
+            try:
+                state.discovery = _fetch_discovery(issuer)
+            except (requests.RequestException, OSError, *_MALFORMED) as error:
+                log.warning("OIDC discovery failed", extra={"issuer": issuer, "why": str(error)})
+            state.tried_at = monotonic()
+        known = state.discovery
+    if known is None or monotonic() - known.fetched_at > KEYS_MAX_AGE_S:
+        raise IDPCommunicationError()
+    return known
+
+
+def endpoint(metadata: Mapping[str, Any], name: str) -> str:
+    """A URL from an issuer's metadata. ValueError unless it may be contacted."""
+    url = str(metadata.get(name, ""))
+    allowed = (metadata["issuer"], *config().oidc.extra_origins)
+    if urlsplit(url)[:2] not in [urlsplit(one)[:2] for one in allowed]:
+        raise ValueError(f"{name} {url!r} is neither on the issuer nor in oidc.extra_origins")
+    return url
+
+
+def request_options() -> dict[str, Any]:
+    """What every request to an issuer passes to `requests`."""
+    ca_file = config().oidc.ca_file
+    verify_with = str(ca_file) if ca_file else True
+    return {"timeout": TIMEOUT_S, "allow_redirects": False, "verify": verify_with}
+
+
+def _fetch_discovery(issuer: str) -> Discovery:
+    metadata = _fetch_json(f"{issuer}/.well-known/openid-configuration")
+    if metadata["issuer"].rstrip("/") != issuer:
+        raise ValueError(f"the metadata is that of {metadata['issuer']!r}")
+    keys = KeySet.import_key_set(_fetch_json(endpoint(metadata, "jwks_uri")))
+    return Discovery(metadata, keys, monotonic())
+
+
+def _fetch_json(url: str) -> Any:
+    deadline, body = monotonic() + TIMEOUT_S, b""
+    with requests.get(url, stream=True, **request_options()) as response:
+        if response.status_code != 200:
+            raise ValueError(f"{url} answered {response.status_code}")
+        for chunk in response.iter_content(16 << 10):
+            body += chunk
+            if len(body) > MAX_DOCUMENT_BYTES or monotonic() > deadline:
+                raise ValueError(f"the answer of {url} is too large or too slow")
+    return json.loads(body)

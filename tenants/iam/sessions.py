@@ -1,0 +1,221 @@
+"""STS: issuing and revoking temporary credentials."""
+
+from __future__ import annotations
+
+import base64
+import re
+import secrets
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.db import transaction
+
+from core import clock
+from core.errors import AccessDenied, InvalidIdentityToken, NoSuchEntity, ValidationError
+from tenants import audit
+from tenants.iam import entities, limits, policies, providers
+from tenants.iam.actors import Actor, Keys, change, context_of, lock_tenant
+from tenants.iam.models import IamRole, IamSession, OidcProvider
+from tenants.keyring import keyring
+from tenants.models import Tenant
+from tenants.policy.parser import parse_identity_policy, parse_trust_policy
+from tenants.policy.statements import EVERYONE
+from tenants.policy.vocabulary import CLAIMS
+from tenants.principal import Caller, digest_of_token, signing_credential
+
+USER_SESSION_DEFAULT_S, USER_SESSION_MAX_S = 43_200, 129_600
+MAX_POLICY_LENGTH = 2048
+MAX_POLICY_ARNS = 10
+# Each look-up of a session walks its whole chain.
+MAX_CHAIN = 5
+
+_ROLE_ARN = re.compile(r"arn:aws:iam::([^:]+):role(/(?:.*/)?)([^/]+)")
+
+
+@dataclass(frozen=True, kw_only=True)
+class RoleRequest:
+    arn: str
+    session_name: str
+    duration_s: int | None = None
+    policy: str | None = None
+    policy_arns: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
+class Credentials:
+    """A new session with its secrets, which cannot be read again."""
+
+    session: IamSession
+    secret: str
+    token: str
+
+
+@transaction.atomic
+def get_session_token(actor: Actor, duration_s: int | None) -> Credentials:
+    """The caller's own permissions in S3, for a limited time."""
+    caller = actor.caller
+    if caller is None or caller.session is not None:
+        raise AccessDenied("GetSessionToken needs an access key, not temporary credentials.")
+    duration_s = USER_SESSION_DEFAULT_S if duration_s is None else duration_s
+    limits.check_range("duration", duration_s, limits.SESSION_MIN_S, USER_SESSION_MAX_S)
+    session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
+    return _issue(actor.name, session, duration_s, caller.expires_at)
+
+
+@transaction.atomic
+def assume_role(actor: Actor, request: RoleRequest, external_id: str | None = None) -> Credentials:
+    """The role must trust the caller. The caller's own policies must allow it too, unless the
+    role is in the same tenant and its trust policy names the caller itself.
+    """
+    caller, action = actor.caller, "sts:AssumeRole"
+    assert caller is not None
+    role = _locked_role(request)
+    keys = {
+        "sts:rolesessionname": [request.session_name],
+        "sts:externalid": [external_id] if external_id else [],
+    }
+    if role is None or not _may_assume(actor, caller, role, keys):
+        raise AccessDenied(f"{caller.arn} is not authorized to perform {action} on this role.")
+    session = _role_session(role, request, issued_to=caller.arn)
+    if caller.session is None:
+        session.source_key_id = caller.key_id
+    else:
+        _chain(session, caller.session.access_key)
+    longest_s = limits.SESSION_DEFAULT_S if caller.is_role else role.max_session_s
+    return _issue(actor.name, session, _duration_s(request, longest_s), caller.expires_at)
+
+
+@transaction.atomic
+def assume_role_with_web_identity(
+    claims: Mapping[str, Any], request: RoleRequest, request_keys: Keys
+) -> Credentials:
+    """`claims` are those of a token that `tenants.iam.oidc` has verified."""
+    refusal = AccessDenied("Not authorized to perform sts:AssumeRoleWithWebIdentity on this role.")
+    role = _locked_role(request)
+    if role is None:
+        raise refusal
+    provider = entities.lookup(role.tenant, OidcProvider, providers.name_of_url(claims["iss"]))
+    if provider is None or provider.url.rstrip("/") != claims["iss"].rstrip("/"):
+        raise InvalidIdentityToken("The role's tenant has no OIDC provider for this issuer.")
+    audience = next((one for one in _strings(claims["aud"]) if one in provider.client_ids), None)
+    if audience is None:
+        raise InvalidIdentityToken("The token's audience is not a client id of the provider.")
+    prefix, given = provider.name.lower(), {**claims, "aud": audience}
+    keys = {f"{prefix}:{name}": _strings(given[name]) for name in CLAIMS if name in given}
+    keys["aws:federatedprovider"] = [provider.arn]
+    context = context_of({**request_keys, **keys, "sts:rolesessionname": [request.session_name]})
+    arns = (provider.arn, provider.arn.replace(role.tenant.account_id, role.tenant.name, 1))
+    names = [f"Federated:{arn}" for arn in arns]
+    trust = parse_trust_policy(role.trust_policy)
+    # A wildcard principal can deny a web identity, but never admits one.
+    for known_as in (names, [*names, EVERYONE]):
+        if not trust.decide("sts:AssumeRoleWithWebIdentity", "*", context, known_as).allowed:
+            raise refusal
+    subject = f"{provider.name}:{claims['sub']}"
+    session = _role_session(role, request, issued_to=subject)
+    session.provider, session.audience, session.claims = provider, audience, keys
+    return _issue(subject, session, _duration_s(request, role.max_session_s), None)
+
+
+@change
+def revoke(actor: Actor, session_id: str) -> None:
+    """End a session and those that were obtained with it. For administrators."""
+    if not IamSession.objects.filter(pk=session_id, user__tenant=actor.tenant).delete()[0]:
+        raise NoSuchEntity(f"There is no session {session_id!r}.")
+    audit.record(actor.name, "session.revoke", session_id, tenant_id=actor.tenant.id)
+
+
+@change
+def revoke_of_role(actor: Actor, role_name: str) -> None:
+    """End all present sessions of a role. It can be assumed again."""
+    role = entities.find(actor, IamRole, role_name, "PutRolePolicy")
+    actor.record("revoke_sessions", role, sessions=role.sessions.all().delete()[0])
+
+
+def _locked_role(request: RoleRequest) -> IamRole | None:
+    """The role, which cannot change before the session is stored."""
+    parts = _ROLE_ARN.fullmatch(request.arn)
+    if parts is None:
+        raise ValidationError("RoleArn must have the form arn:aws:iam::ACCOUNT:role/NAME.")
+    limits.check_name("session", request.session_name)
+    account, path, name = parts.groups()
+    tenant = Tenant.objects.filter(account_id=account).first()
+    tenant = tenant or Tenant.objects.filter(name=account).first()
+    if tenant is None or tenant.suspended:
+        return None
+    lock_tenant(tenant.id, shared=True)
+    role = entities.lookup(tenant, IamRole, name)
+    return role if role is not None and role.path == path else None
+
+
+def _may_assume(actor: Actor, caller: Caller, role: IamRole, keys: Keys) -> bool:
+    action, context = "sts:AssumeRole", actor.context(keys)
+    trust, own = parse_trust_policy(role.trust_policy), actor.decide(action, role.arn, keys)
+    if own.is_explicit_deny or not trust.decide(action, "*", context, caller.names).allowed:
+        return False
+    itself = [name for name in caller.own_names if name != EVERYONE]
+    is_member = caller.tenant_id == role.tenant_id
+    return own.allowed or (is_member and trust.decide(action, "*", context, itself).allowed)
+
+
+def _role_session(role: IamRole, request: RoleRequest, issued_to: str) -> IamSession:
+    policy = ""
+    if request.policy is not None:
+        limits.check_text("session_policy", request.policy, MAX_POLICY_LENGTH)
+        policy = limits.check_document(request.policy, parse_identity_policy)
+    if len(request.policy_arns) > MAX_POLICY_ARNS:
+        raise ValidationError(f"A session can have at most {MAX_POLICY_ARNS} managed policies.")
+    return IamSession(
+        user=role.tenant.users.get(is_root=True),
+        role=role,
+        name=request.session_name,
+        policy=policy,
+        policy_arns=[policies.resolve(role.tenant, arn).arn for arn in request.policy_arns],
+        issued_to=issued_to,
+    )
+
+
+def _chain(session: IamSession, parent_id: str) -> None:
+    """Tie a session to the one that asked for it, and to what that came from."""
+    ancestor = parent = IamSession.objects.filter(pk=parent_id).first()
+    for _ in range(MAX_CHAIN - 1):
+        if ancestor is None or parent is None:
+            raise AccessDenied("The caller's session has been revoked.")
+        if ancestor.parent_id is None:
+            session.parent, session.audience = parent, parent.audience
+            session.source_key_id, session.provider_id = parent.source_key_id, parent.provider_id
+            return
+        ancestor = IamSession.objects.filter(pk=ancestor.parent_id).first()
+    raise AccessDenied(f"A chain can have at most {MAX_CHAIN} sessions.")
+
+
+def _duration_s(request: RoleRequest, longest_s: int) -> int:
+    wanted = limits.SESSION_DEFAULT_S if request.duration_s is None else request.duration_s
+    return limits.check_range("duration", wanted, limits.SESSION_MIN_S, longest_s)
+
+
+def _issue(actor: str, session: IamSession, duration_s: int, limit: datetime | None) -> Credentials:
+    secret, token = secrets.token_urlsafe(30), secrets.token_hex(32)
+    session.id = "ASIA" + base64.b32encode(secrets.token_bytes(10)).decode()
+    session.secret = keyring().seal(secret, signing_credential(session.id, token))
+    session.token_digest = digest_of_token(token)
+    session.created = clock.now()
+    wanted = session.created + timedelta(seconds=duration_s)
+    session.expires_at = min(wanted, limit or wanted)
+    session.save(force_insert=True)
+    audit.record(
+        actor,
+        "session.create",
+        session.id,
+        tenant_id=session.user.tenant_id,
+        arn=session.arn,
+        expires_at=session.expires_at.isoformat(),
+    )
+    return Credentials(session, secret, token)
+
+
+def _strings(claim: object) -> list[str]:
+    values = claim if isinstance(claim, list) else [claim]
+    return [one for one in values if isinstance(one, str) and limits.is_storable(one)]
