@@ -12,11 +12,15 @@ from django.db.models import QuerySet
 from rest_framework.exceptions import APIException
 
 from core import clock
+from core.config import config
 from dashboard.api import Api
 from dashboard.pages.account import password_field
 from dashboard.views import errors_into
 from rest.parsers import BoundedJsonParser
 from tenants.access import GRANTS
+from tenants.iam import linked_logins
+from tenants.iam.built_in import BUILT_IN
+from tenants.iam.models import ManagedPolicy
 from tenants.models import AccountUser, Role, Tenant
 
 # Labelled values that are shown once.
@@ -131,9 +135,30 @@ class NewUserForm(ApiForm):
     )
 
 
-class UserForm(ApiForm):
-    title, method = "Save user", "PATCH"
-    policy = JsonField(help_text="An IAM policy document.")
+class PolicyHolderForm(ApiForm):
+    """Edits a user, group or role."""
+
+    method = "PATCH"
+    attached_policies = forms.MultipleChoiceField(
+        widget=forms.CheckboxSelectMultiple, required=False
+    )
+    inline_policies = JsonField(required=False, help_text='Documents by name: {"NAME": {...}}')
+
+    def __init__(self, api: Api, path: str, **options: Any) -> None:
+        super().__init__(api, path, **options)
+        own = ManagedPolicy.objects.filter(tenant__name=self.initial["tenant"]).defer("versions")
+        offered = [*own.select_related("tenant").order_by("name"), *BUILT_IN.values()]
+        field: Any = self.fields["attached_policies"]
+        field.choices = [(one.arn, one.name + " (built in)" * one.is_built_in) for one in offered]
+
+    def body(self) -> dict[str, Any]:
+        return {"attached_policies": [], "inline_policies": {}, **super().body()}
+
+
+class UserForm(PolicyHolderForm):
+    title = "Save user"
+    field_order = ("policy",)
+    policy = JsonField(help_text="The base policy. It can allow only S3 actions.")
     suspended = forms.BooleanField(required=False, help_text="Refuse all of its credentials.")
 
 
@@ -165,7 +190,21 @@ class NewTokenForm(NewKeyForm):
         return str(self.cleaned_data["buckets"]).replace(",", " ").split()
 
 
-class NewAccountForm(ApiForm):
+class _AccountForm(ApiForm):
+    """Has a field for the OIDC identity if that kind of log-in is on."""
+
+    def __init__(self, api: Api, path: str, **options: Any) -> None:
+        super().__init__(api, path, **options)
+        if linked_logins.is_enabled():
+            self.fields["password"].required = False
+            self.fields["oidc_subject"] = forms.CharField(
+                label="Single sign-on identity",
+                required=False,
+                help_text=f"The person's {config().oidc.login_claim} claim at the issuer.",
+            )
+
+
+class NewAccountForm(_AccountForm):
     title = "Create console account"
     username = forms.CharField()
     password = password_field("Password")
@@ -173,7 +212,11 @@ class NewAccountForm(ApiForm):
     role = forms.ChoiceField(initial=Role.TENANT_USER)
 
 
-class AccountForm(ApiForm):
+class AccountForm(_AccountForm):
     title, method = "Save console account", "PATCH"
     role = forms.ChoiceField()
     password = password_field("New password", required=False, help_text="Empty to keep it.")
+
+    def body(self) -> dict[str, Any]:
+        unlinked = {"oidc_subject": ""} if "oidc_subject" in self.fields else {}
+        return unlinked | super().body()

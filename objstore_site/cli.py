@@ -18,6 +18,7 @@ commands:
   run [DRIVE_PATH ...]  start a whole store on this machine
   serve ROLE            start one process of a cluster
   tenant, user, key     manage accounts and access keys
+  group, role, policy   manage IAM; see also oidc and session
   bucket, drive, jobs   inspect and change buckets, drives and background jobs
   cluster               show status, add hosts, verify data
   doctor                check this host and say how to fix what is wrong

@@ -62,6 +62,7 @@ MIDDLEWARE = [
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django_otp.middleware.OTPMiddleware",
     "objstore_site.console.second_factor.RequireSecondFactor",
+    "objstore_site.console.oidc_session.RequireOidcLink",
     "objstore_site.console.attribution.RequestContextMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",

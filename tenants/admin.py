@@ -108,7 +108,18 @@ class AccountUserAdmin(KeptAdmin):
     list_filter = ("is_root", "suspended")
     list_select_related = ("tenant",)
     search_fields = ("name", "tenant__name", "tenant__account_id")
-    readonly_fields = ("id", "name", "tenant", "is_root", "revision", "created")
+    readonly_fields = (
+        "id",
+        "name",
+        "tenant",
+        "is_root",
+        "arn",
+        "attached_policies",
+        "inline_policies",
+        "tags",
+        "revision",
+        "created",
+    )
     ordering = ("tenant__name", "name")
 
 

@@ -201,9 +201,8 @@ def timestamp_of_date(text: str) -> str | None:
 def _scope_of(credential: str, error: type[StoreError]) -> tuple[str, str, str, str]:
     # Access keys may hold slashes; the scope's four fields may not.
     fields = credential.rsplit("/", 4)
-    # A client of IAM or STS that has no region signs with an empty one.
-    required = fields[:2] if fields[3:4] in (["iam"], ["sts"]) else fields
-    if len(fields) != 5 or fields[4] != "aws4_request" or not all(required):
+    # The region is empty if the client was configured with none.
+    if len(fields) != 5 or fields[4] != "aws4_request" or not all((*fields[:2], fields[3])):
         raise error(
             "The Credential is mal-formed; expecting "
             '"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request".'

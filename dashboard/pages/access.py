@@ -1,4 +1,4 @@
-"""Keys, tokens, users, console accounts and tenants. The REST resources decide who sees what."""
+"""Credentials, users, IAM, console accounts and tenants. REST resources decide who sees what."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from django.http import HttpRequest, HttpResponse
 from core import clock
 from core.errors import InvalidArgument
 from dashboard import access_forms as forms
+from dashboard import iam_forms as iam
 from dashboard.router import page
 from dashboard.views import PageView
 from tenants.models import Role
@@ -23,7 +24,7 @@ class Collection:
     label: str
     resource: str
     role: str
-    new_form: type[forms.ApiForm]
+    new_form: type[forms.ApiForm] | None
     edit_form: type[forms.ApiForm] | None
 
     @property
@@ -36,6 +37,11 @@ COLLECTIONS = (
     Collection("keys", "Access keys", "access-keys", _USER, forms.NewKeyForm, forms.RotationForm),
     Collection("tokens", "API tokens", "tokens", _USER, forms.NewTokenForm, None),
     Collection("users", "Users", "users", _ADMIN, forms.NewUserForm, forms.UserForm),
+    Collection("groups", "Groups", "iam/groups", _ADMIN, iam.NewGroupForm, iam.GroupForm),
+    Collection("roles", "Roles", "iam/roles", _ADMIN, iam.NewRoleForm, iam.RoleForm),
+    Collection("policies", "Policies", "iam/policies", _ADMIN, iam.NewPolicyForm, iam.PolicyForm),
+    Collection("providers", "OIDC", "iam/providers", _ADMIN, iam.NewProviderForm, iam.ProviderForm),
+    Collection("sessions", "Sessions", "iam/sessions", _ADMIN, None, None),
     Collection(
         "accounts",
         "Console accounts",
@@ -77,7 +83,7 @@ class _ListView(AccessView):
             kind.name,
             kind.label,
             kind=kind,
-            create=kind.new_form.title,
+            create=kind.new_form and kind.new_form.title,
             now=clock.now().isoformat(),
             **found,
         )
@@ -87,6 +93,8 @@ class _ListView(AccessView):
         if action not in ("enable", "disable", "delete", "revoke") or "/" in item:
             raise InvalidArgument("Unknown action.")
         path = f"{self.collection.resource}/{item}"
+        if action == "revoke" and self.collection.name == "roles":
+            path += "/sessions"
         if action in ("enable", "disable"):
             self.api.patch(path, {"enabled": action == "enable"})
         else:
@@ -111,6 +119,7 @@ class _FormView(AccessView):
     def _new_form(self) -> forms.ApiForm:
         user = self.identity.acting_user(self.chosen_tenant)
         initial = {"tenant": user.tenant_id, "user": user.pk}
+        assert self.collection.new_form is not None
         return self.collection.new_form(self.api, self.collection.resource, initial=initial)
 
     def _edit_form(self, item: str) -> forms.ApiForm:
@@ -128,7 +137,8 @@ def _register(kind: Collection) -> None:
         collection, role = kind, kind.role
 
     page(kind.url.removeprefix("/ui/"), kind.name)(ListView)
-    page(f"access/{kind.name}/new/", f"{kind.name}_new")(FormView)
+    if kind.new_form:
+        page(f"access/{kind.name}/new/", f"{kind.name}_new")(FormView)
     if kind.edit_form:
         page(f"access/{kind.name}/<str:item>/edit/", f"{kind.name}_edit")(FormView)
 

@@ -14,6 +14,7 @@ from django.views import View
 
 from dashboard.router import page
 from tenants import second_factor
+from tenants.iam import linked_logins
 
 
 def code_field(**options: Any) -> forms.CharField:
@@ -41,6 +42,7 @@ class LoginView(views.LoginView):
     form_class = LoginForm
     template_name = "dashboard/login.html"
     next_page = "/ui/"
+    extra_context = {"has_oidc": linked_logins.is_enabled}
 
     def form_invalid(self, form: AuthenticationForm) -> HttpResponse:
         # Taking the flag keeps the middleware of django-axes from answering with plain text.

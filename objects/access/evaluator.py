@@ -89,9 +89,10 @@ def _by_identity(request: AccessRequest) -> Decision:
 
 def _decide(policy: Policy, request: AccessRequest) -> Decision:
     decision = policy.decide(request.action, request.resource, request.values)
-    if decision is NOT_ALLOWED and request.bucket_name is None:
+    if request.bucket_name is None and not decision.is_explicit_deny:
         # Policies written for S3 name all buckets either way.
-        return policy.decide(request.action, "arn:aws:s3:::*", request.values)
+        other = policy.decide(request.action, "arn:aws:s3:::*", request.values)
+        return other if other.is_explicit_deny or not decision.allowed else decision
     return decision
 
 

@@ -26,18 +26,21 @@ class ConsoleAccountSerializer(Owned):
     id = serializers.UUIDField()
     username = serializers.CharField(source="login.username")
     role = serializers.ChoiceField(Role.values)
+    oidc_subject = serializers.CharField()
 
 
 class NewConsoleAccountSerializer(NewOwned):
     user = serializers.CharField(help_text="The name of the user to act as.")
     username = serializers.CharField(max_length=150)
-    password = Text(max_length=1024)
+    password = Text(required=False, max_length=1024, help_text="Optional with `oidc_subject`.")
+    oidc_subject = serializers.CharField(required=False, help_text="Who can log in through OIDC.")
     role = serializers.ChoiceField(Role.values, default=Role.TENANT_USER.value)
 
 
 class ConsoleAccountChangeSerializer(Shape):
     password = Text(required=False, max_length=1024)
     role = serializers.ChoiceField(Role.values, required=False)
+    oidc_subject = serializers.CharField(required=False, allow_blank=True)
 
 
 @route("console-accounts")
@@ -71,7 +74,7 @@ class ConsoleAccountView(ApiView):
 
     @extend_schema(request=ConsoleAccountChangeSerializer, responses=ConsoleAccountSerializer)
     def patch(self, request: Request, account_id: UUID) -> Response:
-        """Change the role or the password."""
+        """Change the role, the password or the OIDC identity."""
         given = self.body(ConsoleAccountChangeSerializer)
         account = logins.update(self.identity, account_id, **given)
         return Response(ConsoleAccountSerializer(account).data)

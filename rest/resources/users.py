@@ -10,6 +10,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rest.iam_fields import PolicyHolderFields, tags_field
 from rest.owners import TenantQuery
 from rest.pagination import (
     filtered,
@@ -24,10 +25,12 @@ from tenants.administration import users
 from tenants.models import Role
 
 
-class UserSerializer(Shape):
+class UserSerializer(PolicyHolderFields):
     id = serializers.UUIDField()
     tenant = serializers.CharField(source="tenant.name")
     name = serializers.CharField()
+    arn = serializers.CharField()
+    tags = tags_field()
     is_root = serializers.BooleanField()
     policy = serializers.JSONField()
     suspended = serializers.BooleanField()
@@ -56,7 +59,8 @@ class NewUserSerializer(_Permissions):
     name = serializers.CharField(max_length=64)
 
 
-class UserChangeSerializer(_Permissions):
+class UserChangeSerializer(_Permissions, PolicyHolderFields):
+    tags = tags_field()
     suspended = serializers.BooleanField(required=False)
 
 
@@ -96,7 +100,7 @@ class UserView(ApiView):
 
     @extend_schema(request=UserChangeSerializer, responses=UserSerializer)
     def patch(self, request: Request, user_id: UUID) -> Response:
-        """Replace a user's policy, or suspend or resume the user."""
+        """Replace a user's policies, or suspend or resume the user."""
         user = users.update(self.identity, user_id, **self.body(UserChangeSerializer))
         return Response(UserSerializer(user).data)
 

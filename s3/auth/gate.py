@@ -226,7 +226,7 @@ class Gate:
         return claim, payload_hash
 
     def _check_scope(self, claim: sigv4_claim.Claim, error: type[StoreError]) -> None:
-        if claim.region != self._region:
+        if claim.region != self._region and claim.region:
             raise error(
                 f"The authorization is malformed; the region '{claim.region}' is wrong; "
                 f"expecting '{self._region}'",

@@ -15,6 +15,7 @@ from core.errors import (
     ValidationError,
 )
 from tenants import audit
+from tenants.iam import linked_logins
 from tenants.models import ConsoleAccount, Role
 from tenants.roles import Identity
 
@@ -24,7 +25,8 @@ def create(
     tenant: str | None,
     *,
     username: str,
-    password: str,
+    password: str | None = None,
+    oidc_subject: str = "",
     user: str,
     role: str = Role.TENANT_USER,
 ) -> ConsoleAccount:
@@ -35,7 +37,12 @@ def create(
         login.clean_fields(exclude=["password"])
     except InvalidValue as error:
         raise ValidationError(" ".join(error.messages), field="username") from None
-    _set_password(login, password)
+    if password is not None:
+        _set_password(login, password)
+    elif oidc_subject:
+        login.set_unusable_password()
+    else:
+        raise ValidationError("Give a password or an OIDC subject.", field="password")
     with transaction.atomic():
         try:
             login.save()
@@ -49,11 +56,19 @@ def create(
             user=str(linked),
             role=role,
         )
-        return ConsoleAccount.objects.create(login=login, user=linked, role=role)
+        account = ConsoleAccount.objects.create(login=login, user=linked, role=role)
+        if oidc_subject:
+            linked_logins.link(account, oidc_subject, by.actor)
+    return account
 
 
 def update(
-    by: Identity, account_id: UUID, *, role: str | None = None, password: str | None = None
+    by: Identity,
+    account_id: UUID,
+    *,
+    role: str | None = None,
+    password: str | None = None,
+    oidc_subject: str | None = None,
 ) -> ConsoleAccount:
     """A new password ends the account's sessions."""
     account = by.console_accounts().get(pk=account_id)
@@ -64,6 +79,10 @@ def update(
             raise AccessDenied("Change the password of a Django admin user in the Django admin.")
         _set_password(login, password)
     with transaction.atomic():
+        if oidc_subject is not None and oidc_subject != account.oidc_subject:
+            if oidc_subject and (login.is_staff or login.is_superuser):
+                raise AccessDenied("Link a Django admin user with `objstore oidc link`.")
+            linked_logins.link(account, oidc_subject, by.actor)
         if password is not None:
             login.save(update_fields=["password"])
             audit.record(

@@ -14,7 +14,8 @@ from core.errors import (
     ValidationError,
 )
 from tenants import accounts, audit
-from tenants.administration import logins
+from tenants.administration import iam, logins
+from tenants.iam.actors import lock_tenant
 from tenants.models import AccountUser, Role
 from tenants.policy.parser import validate_user_policy
 from tenants.roles import Identity
@@ -37,9 +38,14 @@ def create(by: Identity, tenant: str | None, name: str, policy: Any) -> AccountU
 
 @transaction.atomic
 def update(by: Identity, user_id: UUID, **changes: Any) -> AccountUser:
-    """Set `policy`, `suspended` or both."""
-    assert changes.keys() <= {"policy", "suspended"}
+    """Set `policy` and `suspended`, and what `iam.update` takes."""
+    wanted = {name: changes.pop(name) for name in changes.keys() - {"policy", "suspended"}}
+    if wanted:
+        # IAM's lock comes before the row's, as in every IAM service.
+        lock_tenant(by.users().get(pk=user_id).tenant_id)
     user = _changeable(by, user_id)
+    if wanted:
+        iam.update(iam.actor_for(by, user.tenant), user, **wanted)
     if "policy" in changes:
         _check_policy(changes["policy"])
     if AccountUser.objects.filter(pk=user.pk).update(**changes):

@@ -13,12 +13,16 @@ from drf_spectacular.generators import SchemaGenerator
 
 from core.names import new_id
 from rest.urls import documented
+from tenants.callers import load_caller
+from tenants.iam import sessions
+from tenants.iam.actors import Actor
 from tenants.models import ApiToken, ConsoleAccount
 
 PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.
 OWN = {"identity", "bucket_list", "tenant_list", "user_list", "access_key_list", "token_list"}
-OWN |= {"console_account_list", "usage_list"}
+OWN |= {"console_account_list", "usage_list", "built_in_policy_list"}
+OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "session")}
 # Optional fields that are sent too, because they select the target or complete the request.
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
 # Starting a batch job needs only the right to list; the job authorizes each key.
@@ -56,7 +60,17 @@ def values(api, versioned):
     stored = api.put(f"buckets/{versioned}/objects/private-key", b"private").json()
     login = User.objects.create(username=api.tenant.name)
     prefix = {"operation": "delete", "bucket": versioned, "prefix": ""}
+    trust = {"Effect": "Allow", "Principal": {"AWS": api.user.arn}, "Action": "sts:AssumeRole"}
+    allow = {"Effect": "Allow", "Action": "*", "Resource": "*"}
+    role = api.post("iam/roles", {"name": "r", "trust_policy": {"Statement": trust}}).json()
+    policy = api.post("iam/policies", {"name": "p", "document": {"Statement": allow}}).json()
+    actor = Actor.of_caller(load_caller(api.signer.access_key), {})
     return target | {
+        "group_id": api.post("iam/groups", {"name": "g"}).json()["id"],
+        "role_id": role["id"],
+        "policy_id": policy["id"],
+        "provider_id": api.post("iam/providers", {"url": "https://idp.test"}).json()["id"],
+        "session_id": sessions.get_session_token(actor, None).session.id,
         "version_id": stored["version_id"],
         "tenant": api.tenant.name,
         "user": "root",

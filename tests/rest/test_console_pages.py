@@ -6,6 +6,7 @@ from io import StringIO
 import pytest
 from django.contrib.auth.models import Permission, User
 from django.test import Client
+from django.urls import reverse
 
 from buckets.models import Bucket
 from core.names import random_hex
@@ -13,10 +14,13 @@ from dashboard.pages import logs
 from jobs.models import Job
 from objects.models import Version
 from tenants import audit
+from tenants.iam.built_in import BUILT_IN
+from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
 from tenants.models import AccessKey, AccountUser, ConsoleAccount
 from tests.support.console import opened, save
 
 LISTS = ["", "tokens/", "users/", "accounts/", "audit/", "audit/?format=csv", "failures/"]
+ALLOW = '{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}'
 FORMS = ["keys/new/", "tokens/new/", "users/new/", "accounts/new/"]
 
 
@@ -186,3 +190,38 @@ def test_only_superusers_create_credentials_or_configure_buckets(bucket):
     acl = f"buckets/bucket/{Bucket.objects.get(name=bucket).pk}/configure/acl/"
     for path in ("tenants/accesskey/add/", acl):
         assert staff.post(f"/admin/{path}").status_code == 403
+
+
+@pytest.mark.parametrize(
+    ("kind", "model", "new", "change"),
+    [
+        ("groups", IamGroup, {"name": "<g>"}, {"inline_policies": f'{{"p": {ALLOW}}}'}),
+        ("roles", IamRole, {"name": "<r>"}, {"attached_policies": next(iter(BUILT_IN))}),
+        ("policies", ManagedPolicy, {"name": "<p>"}, {"document": ALLOW}),
+        ("providers", OidcProvider, {"url": "<u>", "client_ids": "a"}, {"client_ids": "b\r\nc"}),
+    ],
+)
+@pytest.mark.parametrize("site_name", ["dashboard", "admin"])
+def test_iam_entities_are_created_edited_and_deleted(
+    api, root, site_name, kind, model, new, change
+):
+    start = f"/ui/access/{kind}/"
+    adding, editing, deleting = "new/", "edit/", ("do", "delete", "item")
+    if site_name == "admin":
+        start = reverse(f"admin:tenants_{model._meta.model_name}_changelist")
+        adding, editing, deleting = "add/", "change/", ("action", "remove", "_selected_action")
+    rows, new = model.objects.filter(tenant=api.tenant), new | {"tenant": api.tenant.pk}
+    assert "characters" in save(root, start + adding, **new).text
+    assert not rows.exists()
+
+    valid = {"url": "https://idp.test"} if "url" in new else {"name": "valid"}
+    listed = save(root, start + adding, **new | valid).text
+    before = rows.get()
+    assert before.arn in listed
+    save(root, f"{start}{before.pk}/{editing}")
+    assert rows.get().revision == before.revision
+    save(root, f"{start}{before.pk}/{editing}", **change)
+    assert rows.get().revision > before.revision
+
+    root.post(start, {deleting[0]: deleting[1], deleting[2]: before.pk})
+    assert not rows.exists()

@@ -1,14 +1,17 @@
-"""`manage.py user create|list`."""
+"""`manage.py user create|list|show|set`."""
 
 from __future__ import annotations
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from django_common.commands import ACTOR, Answer, Options
 from tenants import accounts
 from tenants.access import GRANTS
+from tenants.management.iam_command import IamCommand
+from tenants.models import AccountUser
 
 
-class Command(NounCommand):
+class Command(IamCommand):
     help = "Users of a tenant, each with a policy."
+    model = AccountUser
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a user; its first key is shown once.")
@@ -21,6 +24,7 @@ class Command(NounCommand):
             help=f"Permissions on the tenant's buckets: {','.join(GRANTS)}.",
         )
         self.verb("list", self.list, "List users.").add_argument("--tenant")
+        self.editing_verbs()
 
     def create(self, options: Options) -> Answer:
         allow = [word.strip() for word in options["allow"].split(",") if word.strip()]

@@ -14,7 +14,12 @@ from journal import queries, registry, schema, triggers
 from journal.rebuild import tables
 from objstore_site import functions
 from storage_nodes.cluster import default_policy
-from tenants import second_factor
+from tenants import accounts, second_factor
+from tenants.administration import iam
+from tenants.callers import load_caller
+from tenants.iam.actors import Actor
+from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
+from tenants.models import AccountUser
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
@@ -124,3 +129,25 @@ def test_a_second_factor_survives_and_used_codes_stay_used(source):
     with session.pointed_at(source.target):
         assert second_factor.verify(None, user, f"{totp(key, drift=1):06}")
         assert user.otp_device.recovery_digests == device.recovery_digests[1:]
+
+
+@pytest.mark.parametrize("save", [copy_changes, take_snapshot])
+def test_iam_grants_the_same_after_a_rebuild(source, save):
+    accounts.create_tenant("company")
+    _, key = accounts.create_user("company", "ann", ["write"])
+    actor = Actor(accounts.find_tenant("company"), "test")
+    reading = {"Statement": {"Effect": "Allow", "Action": "iam:Get*", "Resource": "*"}}
+    trusting = {"Statement": {"Effect": "Allow", "Action": "sts:*", "Principal": "*"}}
+    policy = iam.create(actor, ManagedPolicy, name="p", document=reading)
+    iam.create(actor, IamGroup, name="g", members=["ann"], attached_policies=[policy.arn])
+    iam.create(actor, IamRole, name="r", trust_policy=trusting, inline_policies={"i": reading})
+    iam.create(actor, OidcProvider, url="https://idp.test", client_ids=["app"])
+    models = (AccountUser, IamGroup, IamRole, ManagedPolicy, OidcProvider)
+    before = [list(model.objects.order_by("pk").values()) for model in models]
+    save()
+
+    source.rebuild()
+
+    with session.pointed_at(source.target):
+        assert [list(model.objects.order_by("pk").values()) for model in models] == before
+        assert load_caller(key.access_key).iam_policy.decide("iam:GetUser", "*").allowed

@@ -1,0 +1,34 @@
+"""`manage.py group create|list|show|set|delete`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Any
+
+from django_common.commands import Answer, Options
+from tenants.iam import entities, permissions
+from tenants.iam.actors import Actor
+from tenants.iam.models import IamGroup
+from tenants.management.iam_command import IamCommand
+
+
+class Command(IamCommand):
+    help = "IAM groups, whose policies apply to their users."
+    model = IamGroup
+
+    def describe_options(self, parser: ArgumentParser, is_new: bool) -> None:
+        super().describe_options(parser, is_new)
+        parser.add_argument("--add-user", action="append", metavar="USER")
+        if not is_new:
+            parser.add_argument("--remove-user", action="append", metavar="USER")
+
+    def edit(self, actor: Actor, entity: entities.Entity, options: Options) -> Answer:
+        for user in options.get("remove_user") or ():
+            permissions.remove_member(actor, entity.name, user)
+        for user in options["add_user"] or ():
+            permissions.add_member(actor, entity.name, user)
+        return super().edit(actor, entity, options)
+
+    def describe(self, entity: Any) -> dict[str, Any]:
+        members = sorted(user.name for user in entities.members(entity))
+        return super().describe(entity) | {"members": members}

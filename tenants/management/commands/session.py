@@ -1,0 +1,35 @@
+"""`manage.py session list|revoke`."""
+
+from __future__ import annotations
+
+from core.errors import NoSuchEntity
+from django_common.commands import ACTOR, Answer, NounCommand, Options
+from tenants import accounts
+from tenants.administration import iam
+from tenants.iam import sessions
+from tenants.iam.actors import Actor
+from tenants.models import Tenant
+
+
+class Command(NounCommand):
+    help = "Temporary credentials from STS."
+
+    def verbs(self) -> None:
+        self.verb("list", self.list, "List those that have not expired.").add_argument("--tenant")
+        revoke = self.verb("revoke", self.revoke, "Refuse them from the next request on.")
+        revoke.add_argument("id", metavar="ACCESS_KEY")
+
+    def list(self, options: Options) -> Answer:
+        name = options["tenant"]
+        tenants = [accounts.find_tenant(name)] if name else Tenant.objects.all()
+        return [
+            {"id": one.id, "arn": one.arn, "issued_to": one.issued_to, "expires_at": one.expires_at}
+            for one in iam.current_sessions(tenants).order_by("created")
+        ]
+
+    def revoke(self, options: Options) -> Answer:
+        session = iam.current_sessions(Tenant.objects.all()).filter(pk=options["id"]).first()
+        if session is None:
+            raise NoSuchEntity(f"There is no session {options['id']!r}.")
+        sessions.revoke(Actor(session.user.tenant, ACTOR), session.id)
+        return None
