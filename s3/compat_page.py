@@ -73,6 +73,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - The bucket names `health` and `ready` are reserved for health checks.
 - A host `NAME.domain` with an invalid bucket name is `400 InvalidBucketName`.
 - ACLs, bucket policies, CORS and POST forms are described in [Access control](access-control.md).
+- Temporary credentials, and the IAM and STS APIs on the same port, are described in [IAM](iam.md).
+- A request may be signed with an empty region, except in a POST form.
 - `If-None-Match` with an entity tag on a write is honoured. A conditional delete of a key that does
   not exist is 204 and leaves no delete marker.
 - An unsupported condition (`If-Unmodified-Since` on a write, `If-None-Match`

@@ -16,6 +16,7 @@ from django.db import IntegrityError, transaction
 from core import clock
 from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from tenants import audit
+from tenants.iam.models import IamSession
 from tenants.keyring import keyring
 from tenants.models import AccessKey, AccountUser, Audit
 from tenants.values import Issued, KeyView
@@ -83,6 +84,7 @@ def ensure(
         if secret and secret != kept:
             key.secret = _sealed(secret, key.id)
             key.save(update_fields=["secret"])
+            IamSession.objects.filter(source_key=key).delete()
             audit.record(actor, "key.replace_secret", key.id, tenant_id=user.tenant_id)
     return Issued(
         access_key=key.id,

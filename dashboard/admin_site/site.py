@@ -55,6 +55,21 @@ class TenantAdmin(ServiceAdmin, tenants.TenantAdmin):
 @admin.register(AccountUser)
 class AccountUserAdmin(ServiceAdmin, tenants.AccountUserAdmin):
     resource, new_form = "users", access_forms.NewUserForm
+    readonly_fields: Any = (*tenants.AccountUserAdmin.readonly_fields, "iam_policies")
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(self.edit_policies)
+        return [path("<uuid:pk>/policies/", view, name="user_policies"), *super().get_urls()]
+
+    @admin.display(description="IAM policies")
+    def iam_policies(self, user: AccountUser) -> str:
+        url = reverse("admin:user_policies", args=[user.pk])
+        return "-" if user.is_root else format_html('<a href="{}">Edit</a>', url)
+
+    def edit_policies(self, request: HttpRequest, pk: UUID) -> HttpResponse:
+        api, user = api_for(request), get_object_or_404(AccountUser, pk=pk)
+        form = access_forms.UserForm(api, f"users/{pk}", initial=api.get(f"users/{pk}"))
+        return self.form_page(request, form, user.arn)
 
 
 @admin.register(ApiToken)

@@ -35,7 +35,7 @@ def current_sessions(tenants: Iterable[Tenant]) -> QuerySet[IamSession]:
 
 
 @change
-def create(actor: Actor, model: type[Entity], **wanted: Any) -> Entity:
+def create(actor: Actor, /, model: type[Entity], **wanted: Any) -> Entity:
     """`wanted` is as for `update`, with a `name` or a provider's `url`."""
     if model is OidcProvider:
         return providers.create(actor, **wanted)
@@ -47,7 +47,7 @@ def create(actor: Actor, model: type[Entity], **wanted: Any) -> Entity:
 
 
 @change
-def update(actor: Actor, entity: Entity, **wanted: Any) -> Entity:
+def update(actor: Actor, /, entity: Entity, **wanted: Any) -> Entity:
     """Make the given properties so, all or none. Policy documents are parsed JSON."""
     entity.refresh_from_db()
     columns = {name: wanted[name] for name in _COLUMNS if name in wanted}

@@ -32,9 +32,9 @@ _CHECKS: dict[str, Callable[[Any], Any]] = {
 }
 
 
-def noun(model: type[Entity]) -> str:
+def noun(model: type[Any]) -> str:
     """How IAM's operations name the kind, as in `CreateUser`."""
-    return "OpenIDConnectProvider" if model is OidcProvider else model.KIND.capitalize()
+    return "OpenIDConnectProvider" if model is OidcProvider else str(model.KIND).capitalize()
 
 
 def rows(tenant: Tenant, model: type[E]) -> QuerySet[Any]:
@@ -70,7 +70,7 @@ def listing(actor: Actor, model: type[E], path_prefix: str = "/") -> QuerySet[An
 
 
 @change
-def create(actor: Actor, model: type[E], name: str, **fields: Any) -> E:
+def create(actor: Actor, /, model: type[E], name: str, **fields: Any) -> E:
     """`fields` are the model's. A user starts without permissions."""
     if model is not OidcProvider:
         limits.check_name(model.KIND, name)

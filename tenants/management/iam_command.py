@@ -71,7 +71,7 @@ class IamCommand(NounCommand):
     def describe_options(self, parser: ArgumentParser, is_new: bool) -> None:
         """Those of a user, group or role."""
         parser.add_argument("--path", help="Part of its ARN, such as /teams/.")
-        repeatable = {
+        repeatable: dict[str, tuple[str, Any, str]] = {
             "--attach": ("POLICY", str, "Attach a managed policy, by name or ARN."),
             "--put-policy": ("NAME=FILE", _named_file, "Add or replace an inline policy."),
             "--detach": ("POLICY", str, "Detach a managed policy."),

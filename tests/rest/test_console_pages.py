@@ -225,3 +225,10 @@ def test_iam_entities_are_created_edited_and_deleted(
 
     root.post(start, {deleting[0]: deleting[1], deleting[2]: before.pk})
     assert not rows.exists()
+
+
+def test_the_admin_attaches_a_policy_to_a_user(api, root):
+    user, arn = api.new_user().user, next(iter(BUILT_IN))
+    save(root, reverse("admin:user_policies", args=[user.pk]), attached_policies=arn)
+
+    assert arn in root.get(reverse("admin:tenants_accountuser_change", args=[user.pk])).text

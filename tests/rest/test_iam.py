@@ -160,7 +160,7 @@ def test_the_signature_is_required_and_covers_the_body(site, root):
     url = root.sts.generate_presigned_url("get_caller_identity", HttpMethod="GET")
 
     assert error_of(root.iam.create_user, UserName="ann") == "SignatureDoesNotMatch"
-    assert send(site, "GET", url).status == 200
+    assert send(site, "GET", url, {"Origin": "https://app.test"}).status == 200
     assert send(site, "GET", "http://127.0.0.1/?Action=ListUsers").status == 403
 
 

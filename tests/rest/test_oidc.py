@@ -116,7 +116,7 @@ def callback_for(client, target="/ui/buckets/"):
 
 
 def is_logged_in(client):
-    return client.get("/api/v1/identity").status_code == 200
+    return client.get("/api/v1/me").status_code == 200
 
 
 def test_a_linked_identity_is_logged_in_until_it_is_unlinked(api, account):
