@@ -309,3 +309,12 @@ def test_commands_manage_the_same_entities(api, root, bucket, tmp_path):
     run("session", "revoke", run_json("session", "list", *tenant)[0]["id"])
 
     assert (ann.listing(bucket), session.listing(bucket)) == ("AccessDenied", "InvalidToken")
+
+
+def test_a_tenant_is_deleted_with_its_roles_groups_and_sessions(api, operator, root, role):
+    api.post("iam/groups", {"name": "team", "members": [api.new_user().user.name]}, expect=201)
+    session = root.assume(role)
+
+    operator.delete(f"tenants/{api.tenant.name}", expect=204)
+
+    assert error_of(session.sts.get_caller_identity) == "InvalidClientTokenId"
