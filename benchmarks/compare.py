@@ -16,13 +16,15 @@ OURS = "objstore"
 SMALL_BYTES = 64 * KIB
 
 
-async def measure(stores: dict[str, Access], options: argparse.Namespace) -> dict[str, list[Cell]]:
-    """Each store's measurements, in the order of the rounds."""
-    home = Path(options.home) if options.home else None
+async def measure(
+    stores: dict[str, Access], options: argparse.Namespace, homes: dict[str, Path] | None = None
+) -> dict[str, list[Cell]]:
+    """Each store's measurements, in the order of the rounds. `homes` is for several of ours."""
+    homes = homes or ({OURS: Path(options.home)} if options.home else {})
     sizes = [parse_size(text) for text in options.sizes.split(",")]
     signed = options.payload == "signed"
     benches = {
-        name: Bench(access, home if name == OURS else None, seconds=options.seconds, signed=signed)
+        name: Bench(access, homes.get(name), seconds=options.seconds, signed=signed)
         for name, access in stores.items()
     }
     results: dict[str, list[Cell]] = {name: [] for name in stores}
@@ -33,7 +35,7 @@ async def measure(stores: dict[str, Access], options: argparse.Namespace) -> dic
         for name in order:
             # No store should pay for another's write-back or background encoding.
             os.sync()
-            if home:
+            for home in homes.values():
                 wait_until_idle(home)
             print(f"Round {run + 1} of {options.runs}: {name}", file=sys.stderr)
             if name == OURS and options.conc > 1 and not options.no_single:

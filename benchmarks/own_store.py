@@ -8,7 +8,7 @@ from __future__ import annotations
 import shutil
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -21,12 +21,12 @@ SETTLES_WITHIN_S = 60.0
 
 
 @contextmanager
-def own_store() -> Iterator[LocalStore]:
+def own_store(settings: Mapping[str, str] | None = None) -> Iterator[LocalStore]:
     """A store that runs; afterwards nothing is left of it."""
     home = Path(tempfile.mkdtemp(prefix="objstore-bench-"))
     # As root, PostgreSQL runs as a user of its own, which must be able to enter the home.
     home.chmod(0o755)
-    store = LocalStore(home, settings={})
+    store = LocalStore(home, settings=settings or {})
     try:
         store.start()
         yield store

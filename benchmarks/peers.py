@@ -32,6 +32,7 @@ class Server:
         self._bin = prefix / "bin"
         self._cleanup = cleanup
         self.directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="peer-")))
+        self._log = self.directory / "server.log"
         self.ports = free_ports(8)
         self.address = f"127.0.0.1:{self.ports[0]}"
         # Garage accepts keys of this form only.
@@ -43,10 +44,9 @@ class Server:
         # Nothing is inherited, so the user's own MinIO or Garage settings cannot apply.
         self.environment = {"HOME": str(self.directory)}
 
-    def start(self, program: str, *arguments: str, statuses: tuple[int, ...] = (200,)) -> None:
-        """Start the server and wait until ListBuckets returns one of `statuses`."""
-        log = self.directory / "server.log"
-        with log.open("w") as output:
+    def spawn(self, program: str, *arguments: str) -> subprocess.Popen[bytes]:
+        """Start a process that ends with the peer."""
+        with self._log.open("a") as output:
             process = subprocess.Popen(
                 [self._bin / program, *arguments],
                 cwd=self.directory,
@@ -56,10 +56,15 @@ class Server:
             )
         self._cleanup.callback(process.wait)
         self._cleanup.callback(process.kill)
+        return process
+
+    def start(self, program: str, *arguments: str, statuses: tuple[int, ...] = (200,)) -> None:
+        """Start the server and wait until ListBuckets returns one of `statuses`."""
+        process = self.spawn(program, *arguments)
         deadline = time.monotonic() + START_TIMEOUT_S
         while not self._responds(statuses):
             if process.poll() is not None or time.monotonic() > deadline:
-                raise PeerUnavailable(f"{program} did not start: {log.read_text()[-500:]}")
+                raise PeerUnavailable(f"{program} did not start: {self._log.read_text()[-500:]}")
             time.sleep(0.3)
 
     def run(self, program: str, *arguments: str) -> str:
@@ -85,15 +90,19 @@ class Server:
         return True
 
 
-def _start_minio(server: Server) -> None:
-    server.environment |= {
-        "MINIO_ROOT_USER": server.access.access_key,
-        "MINIO_ROOT_PASSWORD": server.access.secret_key,
+def minio_environment(access: Access) -> dict[str, str]:
+    return {
+        "MINIO_ROOT_USER": access.access_key,
+        "MINIO_ROOT_PASSWORD": access.secret_key,
         "MINIO_STORAGE_CLASS_STANDARD": "EC:3",
         "MINIO_CI_CD": "1",  # allows drives on the root file system
         "MINIO_BROWSER": "off",
         "MINIO_UPDATE": "off",
     }
+
+
+def _start_minio(server: Server) -> None:
+    server.environment |= minio_environment(server.access)
     drives = str(server.directory / "drive{1...9}")
     server.start("minio", "server", "--quiet", f"--address={server.address}", drives)
 
