@@ -1,5 +1,7 @@
 """Metrics of homes that share no directory."""
 
+import fcntl
+import json
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager, suppress
@@ -10,7 +12,6 @@ from core.config import override
 from core.observability import metrics
 from tests.support.local_store import free_ports, wait_for
 from tests.support.repository import REPOSITORY
-from tests.unit.core.test_metrics import living
 
 
 def is_up(port):
@@ -38,7 +39,9 @@ def test_peers_count_once_and_their_counters_outlast_them(tmp_path):
             for directory, port, count in zip(directories, ports, (1, 10), strict=False):
                 directory.mkdir(parents=True)
                 rows = {one.name: [[[], count]] for one in (metrics.put_objects, metrics.in_flight)}
-                running.enter_context(living(directory, rows, "gateway"))
+                lock = running.enter_context((directory / "gateway.alive").open("w"))
+                fcntl.flock(lock, fcntl.LOCK_EX)
+                (directory / "gateway.json").write_text(json.dumps(rows))
                 running.enter_context(metrics_port(directory.parents[1], port))
             together = metrics.exposition(directories[0])
         afterwards = metrics.exposition(directories[0])
