@@ -48,7 +48,7 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 	@echo "Installing the clients that the tests try"
 	@$(PYTHON) -m pip install --quiet --disable-pip-version-check --prefer-binary -r requirements/clients.txt
 	@$(PYTHON) -m tests.clients.installed s3fs
-	-@$(PYTHON) -m tests.clients.installed s5cmd
+	-@$(PYTHON) -m tests.clients.installed s5cmd vault
 	@touch $@
 
 test: $(VENV)/.installed-clients ## Run every test on real PostgreSQL and Redis

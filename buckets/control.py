@@ -15,6 +15,8 @@ from django.db import IntegrityError, connection, transaction
 
 from buckets.configuration.access import PublicAccessBlock
 from buckets.configuration.document import Document
+from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.object_lock import DefaultRetention
 from buckets.models import (
     DOCUMENT_KINDS,
     ENABLED,
@@ -34,6 +36,7 @@ from core.errors import (
     TooManyBuckets,
 )
 from core.names import check_bucket_name
+from kms import control as kms
 from storage_nodes.cluster import default_policy, groups
 from storage_nodes.policy import policy
 from tenants import audit
@@ -125,6 +128,23 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
             )
 
 
+def set_object_lock(bucket_id: UUID, default: DefaultRetention | None, *, actor: str = "") -> None:
+    """Enable object lock, which cannot be undone, and replace the default retention."""
+    with locked(bucket_id) as bucket:
+        if bucket.versioning != ENABLED:
+            raise InvalidBucketState(
+                "Object lock needs versioning. Enable it first.", bucket_name=bucket.name
+            )
+        if not bucket.object_lock:
+            bucket.object_lock = True
+            bucket.save(update_fields=["object_lock"])
+            audit.record(actor, "bucket.object_lock", bucket.name, tenant_id=bucket.tenant_id)
+        if default is None:
+            delete_document(bucket_id, DefaultRetention.KIND, actor=actor)
+        else:
+            put_document(bucket_id, default.KIND, default.dumps(), actor=actor)
+
+
 def set_durability(
     bucket_id: UUID, *, storage_policy: str | None = None, ack: str | None = None, actor: str = ""
 ) -> None:
@@ -147,6 +167,8 @@ def configure(bucket_id: UUID, document: Document, *, actor: str = "") -> None:
     """Set one part of the configuration, unless it conflicts with the others."""
     with locked(bucket_id) as bucket:
         BucketView.of(bucket).configuration.check(document)
+        if isinstance(document, BucketEncryption) and document.key_id is not None:
+            kms.require_usable(document.key_id, bucket.tenant_id)
         put_document(bucket_id, document.KIND, document.dumps(), actor=actor)
 
 

@@ -223,7 +223,28 @@ class Lifecycle:
 @dataclass(frozen=True, kw_only=True)
 class Crypto:
     """Keys outside the database."""
-    master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys; created on first start.")
+    master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys and the local KMS keys; created on first start.")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Encryption:
+    """Encryption at rest."""
+    always: bool = setting("false", "Encrypt every new object, with SSE-S3 unless the request or the bucket chooses otherwise.")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Kms:
+    """Providers of the keys that protect encrypted objects."""
+    provider: str = setting("local", "Provider of new keys: `local`, `vault` or `pkcs11`.", kind=text.one_of("local", "vault", "pkcs11"))
+    timeout_s: float = setting("5", "How long a request waits for a provider before it fails with 503.", kind=text.positive_number)
+    vault_url: str = setting("", "Vault's address, such as `https://vault.example.org:8200`.", kind=text.origin)
+    vault_token_file: Path | None = setting("", "File with a Vault token; read at each use.", kind=text.optional_path)
+    vault_mount: str = setting("transit", "Path of the transit engine.")
+    vault_namespace: str = setting("", "Vault namespace.")
+    vault_ca_file: Path | None = setting("", "PEM file with the CA of Vault's certificate.", kind=text.optional_path)
+    pkcs11_module: Path | None = setting("", "The HSM's PKCS#11 library.", kind=text.optional_path)
+    pkcs11_token: str = setting("", "Label of the token.")
+    pkcs11_pin_file: Path | None = setting("", "File with the token's user PIN.", kind=text.optional_path)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -282,6 +303,8 @@ class Config:
     events: Events
     lifecycle: Lifecycle
     crypto: Crypto
+    encryption: Encryption
+    kms: Kms
     limits: Limits
     logs: Logs
     cluster: Cluster

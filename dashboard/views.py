@@ -38,6 +38,7 @@ _NAVIGATION = (
     ("jobs", "Jobs", "/ui/jobs/", "list-checks", Role.OPERATOR),
     ("cluster", "Cluster", "/ui/cluster/", "server", Role.OPERATOR),
     ("access", "Access", "/ui/access/", "key-round", Role.TENANT_USER),
+    ("encryption", "Encryption", "/ui/encryption/", "lock", Role.TENANT_ADMIN),
 )
 
 

@@ -152,6 +152,12 @@ REENCODE = Family(
     subject="bucket",
     slice_s=3.0,
 )
+REWRAP = Family(
+    name="rewrap",
+    does="Wraps the data keys of encrypted objects with the newest version of a KMS key.",
+    subject="KMS key",
+    slice_s=3.0,
+)
 COLLECT_REMOTE = Family(
     name="collect_remote",
     does="Deletes copies on remote tiers that no version needs.",

@@ -68,6 +68,7 @@ TABLES = (
         ),
     ),
     Table("event_target", ignore=("last_error",), secret=("secret",)),
+    Table("kms_key", secret=("versions",)),
     Table("bucket"),
     Table("bucket_document"),
     Table("storage_class", secret=("options",)),

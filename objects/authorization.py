@@ -25,6 +25,7 @@ from core.names import check_key
 from objects.access.evaluator import evaluate
 from objects.access.request import AccessRequest, Client, ClientInfo, Overrides
 from objects.ingest.draft import Draft
+from objects.locking.state import Lock
 from objects.metadata import queries, wire
 from objects.metadata.found import Found, Question
 from objects.store import Store
@@ -178,16 +179,25 @@ def require_of_source(target: Found, source: Found, client: Client, action: str)
 
 
 def require_for_draft(found: Found, client: Client, key: str, draft: Draft) -> None:
-    """Require what the tags and the ACL of a new object need beyond `s3:PutObject`."""
+    """Require what the tags, the lock and the ACL of a new object need beyond `s3:PutObject`."""
     assert found.bucket is not None
     if draft.tags:
         require(found, client, "s3:PutObjectTagging", key, tags=draft.tags, is_creating=True)
+    require_for_lock(found, client, key, draft.lock)
     if draft.acl is None:
         return
     acl, owner = Acl.loads(draft.acl), found.bucket.canonical_id
     require_acl_accepted(found, acl)
     if acl.grants_beyond(owner):
         require(found, client, "s3:PutObjectAcl", key, tags=draft.tags, is_creating=True)
+
+
+def require_for_lock(found: Found, client: Client, key: str, lock: Lock) -> None:
+    """Require the rights to set what the lock has. No ACL grants them."""
+    if lock.mode is not None:
+        require(found, client, "s3:PutObjectRetention", key, overrides=lock.condition_keys())
+    if lock.hold is not None:
+        require(found, client, "s3:PutObjectLegalHold", key, overrides=lock.condition_keys())
 
 
 def require_acl_accepted(found: Found, acl: Acl) -> None:

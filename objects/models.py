@@ -54,6 +54,7 @@ class Version(models.Model):
         null=True, help_text="A replica's id at its source, if it differs."
     )
     amended_at = models.DateTimeField(null=True, help_text="When tags or ACL last changed.")
+    hold_changed_at = models.DateTimeField(null=True, help_text="When the legal hold last changed.")
 
     class Meta:
         db_table = "version"

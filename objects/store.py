@@ -20,6 +20,7 @@ from core.config import Config
 from core.db.pools import Lanes
 from core.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
 from core.io import progress
+from kms.keyring import Keyring
 from objects.ingest.intake import Intake
 from objects.metadata.commits import Commits, Outcome, Row
 from objects.metadata.found import Found, Question
@@ -44,8 +45,8 @@ class Store:
     """Everything a verb needs, one per process."""
 
     __slots__ = (
-        "_asking", "_control", "_threads", "commits", "config", "intake", "lanes", "lookups",
-        "recent", "segments",
+        "_asking", "_control", "_threads", "commits", "config", "intake", "keyring", "lanes",
+        "lookups", "recent", "segments",
     )  # fmt: skip
 
     def __init__(self, config: Config, lanes: Lanes, segments: Segments) -> None:
@@ -65,6 +66,7 @@ class Store:
             waiting=database.waiting_connections,
             admits=not config.proof.skip_epoch_check,
         )
+        self.keyring = Keyring(lanes, config.kms.timeout_s)
         self.recent = Recent(config.caches.bodies)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
         self._control = ThreadPoolExecutor(_CONTROL_THREADS, "control")
@@ -94,6 +96,7 @@ class Store:
         await self.segments.close()
         await self.lanes.close()
         self.intake.together.close()
+        self.keyring.close()
         self._threads.shutdown(wait=False, cancel_futures=True)
         self._control.shutdown(wait=False, cancel_futures=True)
         self._asking.shutdown(wait=False, cancel_futures=True)

@@ -44,6 +44,7 @@ INSTALLED_APPS = [
     "jobs",
     "tenants",
     "storage_nodes",
+    "kms",
     "buckets",
     "objects",
     "journal",

@@ -27,6 +27,7 @@ CONSUMER = "replication"
 ORIGIN = "replication"
 FAILED_AFTER = 3
 
+_REPLICATED = frozenset(("amended_at", "lock_until", "lock_hold"))
 _KINDS = ("put", "complete", "marker", "delete", "amend")
 _LOCK_KEYS = """
     SELECT pg_advisory_xact_lock(id) FROM (
@@ -105,7 +106,7 @@ def _action(change: ObjectChange) -> str | None:
     if context and context.origin == ORIGIN:
         return None
     if change.kind == "amend":
-        return "amend" if "amended_at" in change.body["set"] else None
+        return None if _REPLICATED.isdisjoint(change.body["set"]) else "amend"
     if change.kind == "delete":
         # Each side applies its own lifecycle rules.
         return None if context and context.operation == "lifecycle" else "delete"

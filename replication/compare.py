@@ -70,6 +70,11 @@ class Comparison:
                 self._found("different", entry)
             elif other.tags != entry.tags:
                 self._found("tags", entry, "amend")
+            elif (
+                entry.legal_hold > other.legal_hold
+                or entry.retained_until_s > other.retained_until_s
+            ):
+                self._found("lock", entry, "amend")
             elif entry.status not in (COMPLETED, REPLICA):
                 self._need(entry, "amend")  # only to settle its status
         for other in theirs:
@@ -92,7 +97,7 @@ class Comparison:
         if other is None:
             is_same = entry.is_marker
         else:
-            has_md5 = "-" not in entry.etag + other.etag
+            has_md5 = "-" not in entry.etag + other.etag and not entry.is_encrypted
             is_same = (
                 not entry.is_marker
                 and entry.size == other.size

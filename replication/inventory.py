@@ -18,7 +18,8 @@ AFTER_KEY = 0
 
 _PAGE = """
     SELECT key, coalesce(source_id, id)::text, is_marker, size, etag, tags::text, rank, id::text,
-           replication
+           replication, encryption IS NOT NULL, lock_hold,
+           CASE WHEN lock_until > now() THEN extract(epoch FROM lock_until)::bigint ELSE 0 END
       FROM version WHERE bucket_id = %(bucket)s AND key >= %(key)s
        AND (key > %(key)s OR rank > %(rank)s)
      ORDER BY key, rank LIMIT %(limit)s
@@ -37,6 +38,9 @@ class Entry(NamedTuple):
     rank: int = 0
     id: str = ""
     status: str | None = None
+    is_encrypted: bool = False
+    legal_hold: bool = False
+    retained_until_s: int = 0
 
 
 @dataclass

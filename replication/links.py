@@ -39,6 +39,10 @@ def check(found: Found, client: Client, rules: ReplicationConfiguration) -> None
         if remote_of(bucket, rule.destination) is None:
             target = local_destination(bucket, rule.destination)
             needed.append(("s3:ReplicateObject", target))
+            if bucket.object_lock:
+                if not target.object_lock:
+                    raise InvalidRequest(f"Enable object lock on {target.name} first.")
+                needed += [("s3:PutObjectRetention", target), ("s3:PutObjectLegalHold", target)]
             if rule.delete_markers or rule.version_deletes:
                 needed.append(("s3:ReplicateDelete", target))
         for action, view in needed:

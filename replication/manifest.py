@@ -11,6 +11,8 @@ from msgspec import Meta
 
 from core.errors import InvalidArgument
 from core.hashing.checksums import ALGORITHMS
+from objects.encryption.chunks import stored_size
+from objects.encryption.envelope import SSE_C
 
 PROTOCOL = 1
 SUBRESOURCE = "objstore-replica"
@@ -27,6 +29,38 @@ class Checksum(msgspec.Struct):
     algorithm: str
     type: Literal["FULL_OBJECT", "COMPOSITE"]
     value: _Digest
+
+
+class Encryption(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """An SSE-C object travels as it is stored, with its envelope. Others travel as plaintext."""
+
+    mode: Literal["AES256", "aws:kms", "SSE-C"]
+    key_id: str | None = None
+    context: str | None = None
+    # The rule's key, which comes before the destination's default and `key_id`.
+    replica_key_id: str | None = None
+    id: Annotated[str, Meta(pattern=r"\A[0-9a-f]{32}\Z")] | None = None
+    wrapped: Annotated[str, Meta(pattern=r"\A[+/A-Za-z0-9]{80}\Z")] | None = None
+    multipart: bool = False
+
+    def __post_init__(self) -> None:
+        if self.mode == SSE_C and not (self.id and self.wrapped):
+            raise ValueError("SSE-C needs id and wrapped")
+
+
+class ObjectLock(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The fields are the version's columns."""
+
+    lock_mode: Literal["GOVERNANCE", "COMPLIANCE"] | None = None
+    lock_until: _Time | None = None
+    lock_hold: bool = False
+    hold_changed_at: _Time | None = None
+
+    def __post_init__(self) -> None:
+        if (self.lock_mode is None) != (self.lock_until is None):
+            raise ValueError("lock_mode and lock_until come together")
+        if self.lock_until and not 1970 < self.lock_until.year < 9999:
+            raise ValueError("lock_until is out of range")
 
 
 class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -49,6 +83,8 @@ class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_de
     acl: str | None = None
     storage_class: str = "STANDARD"
     amended_at: _Time | None = None
+    encryption: Encryption | None = None
+    lock: ObjectLock | None = None
 
     def __post_init__(self) -> None:
         if self.identity.int == 0:
@@ -57,6 +93,10 @@ class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_de
             raise ValueError("last_modified must be a whole second")
         if self.is_marker and (self.size or self.parts):
             raise ValueError("a delete marker has no bytes")
+        if self.is_marker and (self.encryption or self.lock):
+            raise ValueError("a delete marker is neither encrypted nor locked")
+        if self.encryption and self.encryption.multipart and not self.parts:
+            raise ValueError("multipart encryption needs parts")
         if self.parts and sum(size for _, size, _ in self.parts) != self.size:
             raise ValueError("the sizes of the parts must add up to size")
         if self.checksums and self.checksums.algorithm not in ALGORITHMS:
@@ -64,7 +104,13 @@ class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_de
 
     @property
     def body_bytes(self) -> int:
-        return self.size if self.action == "put" else 0
+        if self.action != "put":
+            return 0
+        if self.encryption is None or self.encryption.mode != SSE_C:
+            return self.size
+        if self.encryption.multipart:
+            return sum(stored_size(size) for _, size, _ in self.parts or ())
+        return stored_size(self.size)
 
 
 def parse_manifest(text: bytes) -> Manifest:

@@ -14,13 +14,16 @@ from core import clock
 from core.errors import InvalidArgument, InvalidBucketState, RequestTimeTooSkewed, StoreError
 from core.io.streams import Body
 from core.names import is_hex
+from objects.encryption import data_keys
 from objects.ingest.draft import Draft
+from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
-from objects.services.write import commit_taken, described
+from objects.services.write import commit_taken, described, take_version
 from objects.store import Store
 from objects.validation import STORED_HEADERS, check_object
+from replication import protection
 from replication.manifest import Manifest
 
 
@@ -53,6 +56,7 @@ async def commit(
         storage_class=manifest.storage_class,
         acl=_accepted_acl(bucket, manifest.acl),
         content_md5=md5,
+        encryption=protection.encryption_of_replica(bucket, manifest),
     )
     check_object(key, draft)
     body: dict[str, Any] = msgspec.to_builtins(msgspec.structs.asdict(manifest))
@@ -60,19 +64,40 @@ async def commit(
         "owner_id": None,
         "replication": status,
     }
+    body |= protection.lock_columns(bucket, manifest) | {"encryption": None}
     del body["id"]  # the commit chooses it, so a lost answer cannot be settled by it
     row = Row("replica", found, key, body)
-    if manifest.body_bytes:
-        taken = await store.intake.take(
-            content, draft, policy=body["storage_policy"], ack=bucket.ack, name=manifest.identity
+    if manifest.action == "put" and not manifest.is_marker:
+        await commit_taken(
+            store, found, row, await _take(store, bucket, manifest, content, draft, body)
         )
-        await commit_taken(store, found, row, taken)
     elif (outcome := await store.commit(row, found)).outcome != "done":
         raise refusal(outcome, row)
 
 
+async def _take(
+    store: Store,
+    bucket: BucketView,
+    manifest: Manifest,
+    content: Body,
+    draft: Draft,
+    body: dict[str, Any],
+) -> Taken:
+    """Store the bytes and add their envelope to `body`. The ETag and checksum stay the source's."""
+    policy, name = body["storage_policy"], manifest.identity
+    if envelope := protection.customer_envelope(manifest):
+        data_keys.choose(store, bucket, envelope.as_request())  # the bucket may block SSE-C
+        taken = await store.intake.take(content, draft, policy=policy, ack=bucket.ack, name=name)
+    else:
+        made = {"id": name, "storage_policy": policy}
+        taken, envelope = await take_version(store, bucket, made, content, draft)
+    body["encryption"] = envelope and envelope.to_json()
+    return taken
+
+
 def _check(store: Store, manifest: Manifest) -> None:
-    for moment in filter(None, (manifest.last_modified, manifest.amended_at)):
+    hold_changed_at = manifest.lock.hold_changed_at if manifest.lock else None
+    for moment in filter(None, (manifest.last_modified, manifest.amended_at, hold_changed_at)):
         if not 0 <= moment.timestamp() <= clock.timestamp() + store.config.s3.max_skew_s:
             raise RequestTimeTooSkewed("The version's time is in the future, or before 1970.")
     size = sum(map(len, manifest.headers.values()))

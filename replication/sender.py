@@ -27,9 +27,9 @@ from objects import blocking
 from objects.metadata import wire
 from objects.metadata.found import Question
 from objects.models import Version
-from objects.services.copy import Copied
+from objects.services.version_bodies import Copied, StoredBytes
 from objects.store import Store
-from replication import backlog, links
+from replication import backlog, links, protection
 from replication.manifest import Checksum, Manifest
 from replication.models import Link, Transfer
 from replication.targets.base import Refused, Target, Unavailable
@@ -197,7 +197,13 @@ class _Batch:
         wire_id = wire.NULL if version.is_null else version.id.hex
         found = await self._store.look(Question(None, self._bucket.name, key, wire_id, True))
         if found.version is not None and found.version.id == version.id:
-            async with aclosing(Copied(self._store, found, 0, version.size)) as content:
+            is_opaque = protection.customer_envelope(manifest) is not None
+            content = (
+                StoredBytes(self._store, found)
+                if is_opaque
+                else Copied(self._store, found, 0, version.size)
+            )
+            async with aclosing(content):
                 await self._target.send(key, manifest, content)
 
     def _manifest(self, version: Version, *, force: bool) -> Manifest:
@@ -236,6 +242,8 @@ class _Batch:
             ordinal=version.ordinal or 0,
             checksums=Checksum(**version.checksums) if version.checksums else None,
             acl=None if is_inert else version.acl,
+            encryption=protection.encryption_to_send(version, rule),
+            lock=protection.lock_to_send(version),
             storage_class=(rule.storage_class if rule else None) or "STANDARD",
             **{name: getattr(version, name) for name in copied},
         )

@@ -6,8 +6,11 @@ from collections.abc import Collection, Mapping
 
 from buckets.configuration.acl import Acl
 from core.errors import InvalidArgument
+from objects.access.request import Client
 from objects.conditions import told_date
+from objects.encryption import headers as sse
 from objects.ingest.draft import Conditions, Draft
+from objects.locking import state as lock
 from objects.metadata.found import VersionView
 from objects.validation import content_md5, parse_tagging_header
 
@@ -20,7 +23,14 @@ _STORED = (
     "cache-control",
     "expires",
 )
-PUT_OPTIONS = ("if-match", "if-none-match", "x-amz-acl", "x-amz-storage-class", "x-amz-tagging")
+PUT_OPTIONS = (
+    "if-match",
+    "if-none-match",
+    "x-amz-acl",
+    "x-amz-storage-class",
+    "x-amz-tagging",
+    *sorted(sse.ALL | lock.HEADERS),
+)
 # An uploaded page or script must not run in the console's origin.
 _SANDBOX = {"content-security-policy": "sandbox", "x-content-type-options": "nosniff"}
 
@@ -33,7 +43,7 @@ def options_of(headers: Mapping[str, str], supported: Collection[str]) -> dict[s
     return {name: headers[name] for name in supported if name in headers}
 
 
-def draft_of(headers: Mapping[str, str]) -> Draft:
+def draft_of(headers: Mapping[str, str], client: Client) -> Draft:
     acl = headers.get("x-amz-acl")
     return Draft(
         headers={name: headers[name] for name in _STORED if headers.get(name)},
@@ -46,6 +56,8 @@ def draft_of(headers: Mapping[str, str]) -> Draft:
         storage_class=headers.get("x-amz-storage-class", "STANDARD"),
         acl=None if acl is None else Acl.from_canned(acl, of_object=True).dumps(),
         content_md5=content_md5(headers),
+        encryption=sse.parse_request(client),
+        lock=lock.Lock.from_headers(headers),
         conditions=Conditions(
             if_match=headers.get("if-match"), if_none_match=headers.get("if-none-match")
         ),

@@ -97,10 +97,11 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - The end of a range may have any number of digits, and is clamped to the object's size.
 - An empty continuation token is ignored. An out-of-range `X-Amz-Expires` is 403.
 - In `x-amz-copy-source` a bare `+` is a space; in a path it is a plus sign.
-- A copy shares the bytes of its source where both have the same storage policy: the ETag stays,
-  also that of a multipart object.
-- Server-side encryption headers are `501 NotImplemented`; object lock headers are
-  `400 InvalidRequest`, as in any bucket without object lock.
+- A copy shares the bytes of its source where both have the same storage policy and encryption: the
+  ETag stays, also that of a multipart object.
+- Objects are not [encrypted](encryption.md) unless the request, the bucket or the store says so. A
+  wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's default.
+- A write with an [object lock](object-lock.md) needs no Content-MD5.
 """
 COLUMNS = ("Operation", "Request", "Policy action", "Answer")
 LEVELS = (

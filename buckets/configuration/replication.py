@@ -19,6 +19,7 @@ MAX_RULES = 1000
 MAX_DESTINATIONS = 20
 REMOTE_NAME = r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
 
+_KEY_ID = re.compile(r"[!-~]{1,2048}")
 _ARN = re.compile(rf"arn:(?:aws:s3:|objstore:s3:({REMOTE_NAME}))::(.+)")
 
 
@@ -41,6 +42,7 @@ class ReplicationRule:
     prefix: str | None = None
     tags: dict[str, str] = field(default_factory=dict)
     storage_class: str | None = None
+    kms_key_id: str | None = None  # at the destination, for replicas of SSE-KMS objects
     delete_markers: bool = False
     version_deletes: bool = False
     existing_objects: bool = False
@@ -52,6 +54,8 @@ class ReplicationRule:
         parse_destination(self.destination)
         _check_text("A rule's id", self.id, 255)
         _check_text("A prefix", self.prefix or "", 1024)
+        if self.kms_key_id is not None and not _KEY_ID.fullmatch(self.kms_key_id):
+            raise InvalidArgument("A KMS key id has 1 to 2048 ASCII characters, and no spaces.")
         if len(tag_dict(self.tags.items())) > 10:
             raise InvalidArgument("A rule has at most 10 tags.")
         if not 0 <= (self.priority or 0) < 2**31:

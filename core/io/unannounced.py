@@ -1,15 +1,19 @@
 """Bodies whose length nobody announced (`Transfer-Encoding: chunked`): read to the end first.
 
 Where bytes go depends on how many there are, so such a body is held until its end is known: in
-memory up to a mebibyte, beyond that in a file without a name, which vanishes with the process.
+memory up to a mebibyte, beyond that in a file without a name, which vanishes with the process. The
+file is encrypted with a key that exists only in memory: the object may be one to be encrypted.
 """
 
 from __future__ import annotations
 
 import asyncio
+import os
 import tempfile
 from pathlib import Path
 from typing import IO
+
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from core.errors import EntityTooLarge, IncompleteBody
 from core.io.streams import PIECE, Body, Whole
@@ -21,7 +25,7 @@ async def announced(body: Body, *, expected: int | None, limit: int, directory: 
     """
     held: list[bytes] = []
     size = 0
-    file: IO[bytes] | None = None
+    file: _Spool | None = None
     loop = asyncio.get_running_loop()
     try:
         while piece := await body.read():
@@ -31,14 +35,14 @@ async def announced(body: Body, *, expected: int | None, limit: int, directory: 
             held.append(piece)
             if size > PIECE:
                 if file is None:
-                    file = await loop.run_in_executor(None, _nameless, directory)
+                    file = await loop.run_in_executor(None, _Spool, directory)
                 await loop.run_in_executor(None, file.writelines, held)
                 held = []
         if expected is not None and size != expected:
             raise IncompleteBody()
         if file is None:
             return Whole(b"".join(held), body.trailer)
-        await loop.run_in_executor(None, file.seek, 0)
+        await loop.run_in_executor(None, file.rewind)
     except BaseException:
         if file is not None:
             file.close()
@@ -51,7 +55,7 @@ class Spooled:
 
     __slots__ = ("_file", "length", "trailer")
 
-    def __init__(self, file: IO[bytes], length: int, trailer: dict[str, str]) -> None:
+    def __init__(self, file: _Spool, length: int, trailer: dict[str, str]) -> None:
         self._file = file
         self.length: int | None = length
         self.trailer = trailer
@@ -66,6 +70,27 @@ class Spooled:
         return piece
 
 
-def _nameless(directory: Path) -> IO[bytes]:
-    directory.mkdir(parents=True, exist_ok=True)
-    return tempfile.TemporaryFile(dir=directory)
+class _Spool:
+    """A temporary file that is written once and then read once."""
+
+    def __init__(self, directory: Path) -> None:
+        directory.mkdir(parents=True, exist_ok=True)
+        self._file: IO[bytes] = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115
+        cipher = Cipher(algorithms.AES(os.urandom(32)), modes.CTR(bytes(16)))
+        self._encrypt, self._decrypt = cipher.encryptor().update, cipher.decryptor().update
+
+    @property
+    def closed(self) -> bool:
+        return self._file.closed
+
+    def writelines(self, pieces: list[bytes]) -> None:
+        self._file.writelines(map(self._encrypt, pieces))
+
+    def rewind(self) -> None:
+        self._file.seek(0)
+
+    def read(self, size: int) -> bytes:
+        return self._decrypt(self._file.read(size))
+
+    def close(self) -> None:
+        self._file.close()

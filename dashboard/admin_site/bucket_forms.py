@@ -8,6 +8,8 @@ from typing import Any
 from django import forms
 
 from buckets.configuration.acl import CANNED
+from buckets.configuration.encryption import ALGORITHMS
+from buckets.configuration.object_lock import MODES
 from buckets.models import FAST, STRICT
 from core.errors import NoSuchConfiguration
 from core.names import check_bucket_name
@@ -49,7 +51,7 @@ class PartForm(ApiForm):
     def send(self, body: dict[str, Any]) -> None:
         etag = body.pop("etag", None)
         condition = {"If-Match": etag} if etag else {"If-None-Match": "*"}
-        method = "DELETE" if "rules" in self.fields and not body else "PUT"
+        method = "PUT" if body else "DELETE"
         self.api.send(method, self.path, body, headers=condition)
 
 
@@ -100,8 +102,40 @@ class ReplicationForm(PartForm):
     )
 
 
+class EncryptionForm(PartForm):
+    title = "Encryption"
+    algorithm = forms.ChoiceField(
+        choices=[("", "None"), *((name, name) for name in ALGORITHMS)], required=False
+    )
+    key_id = forms.CharField(label="KMS key", required=False, help_text="For aws:kms.")
+    bucket_key = forms.BooleanField(required=False, widget=forms.HiddenInput)
+    block_customer_keys = forms.BooleanField(label="Refuse SSE-C", required=False)
+
+    def body(self) -> dict[str, Any]:
+        given = {name: value for name, value in super().body().items() if value}
+        return {"etag": given.get("etag")} if given.keys() <= {"etag", "bucket_key"} else given
+
+
+class ObjectLockForm(PartForm):
+    title = "Object lock"
+    enabled = forms.BooleanField(required=False, help_text="Needs versioning; cannot be undone.")
+    mode = forms.ChoiceField(
+        label="Default retention", choices=[("", "None"), *((m, m) for m in MODES)], required=False
+    )
+    days = forms.IntegerField(required=False)
+    years = forms.IntegerField(required=False)
+
+
 # By the name of their REST resource.
 PARTS: dict[str, type[PartForm]] = {
-    form.title.lower(): form
-    for form in (VersioningForm, StorageForm, AclForm, LifecycleForm, ReplicationForm)
+    form.title.lower().replace(" ", "-"): form
+    for form in (
+        VersioningForm,
+        StorageForm,
+        AclForm,
+        LifecycleForm,
+        ReplicationForm,
+        EncryptionForm,
+        ObjectLockForm,
+    )
 }

@@ -22,9 +22,12 @@ from buckets.models import Bucket
 from dashboard import access_forms
 from dashboard.admin_site.base import ServiceAdmin, api_for
 from dashboard.admin_site.bucket_forms import PARTS, NewBucketForm
+from dashboard.pages.kms import NewKmsKeyForm
 from dashboard.pages.login import AdminLoginForm
 from dashboard.templatetags import ui
 from dashboard.views import EXPECTED_ERRORS, describe_error
+from kms import admin as kms
+from kms.models import KmsKey
 from objects import admin as objects
 from objects.models import Version
 from objects.services import usage
@@ -36,7 +39,7 @@ MAX_RESTORED = 100
 site = admin.site
 site.login_form = AdminLoginForm
 site.login_template = "dashboard/login.html"
-site.unregister([Tenant, AccountUser, AccessKey, ApiToken, ConsoleAccount, Bucket, Version])
+site.unregister([Tenant, AccountUser, AccessKey, ApiToken, ConsoleAccount, Bucket, Version, KmsKey])
 
 
 @contextmanager
@@ -80,6 +83,11 @@ class ApiTokenAdmin(ServiceAdmin, tenants.ApiTokenAdmin):
 @admin.register(ConsoleAccount)
 class ConsoleAccountAdmin(ServiceAdmin, tenants.ConsoleAccountAdmin):
     resource, new_form = "console-accounts", access_forms.NewAccountForm
+
+
+@admin.register(KmsKey)
+class KmsKeyAdmin(ServiceAdmin, kms.KmsKeyAdmin):
+    resource, new_form = "kms-keys", NewKmsKeyForm
 
 
 @admin.register(AccessKey)
@@ -146,10 +154,32 @@ def _totals(bucket: Bucket) -> usage.Totals:
 
 @admin.register(Version)
 class VersionAdmin(objects.VersionAdmin):
-    actions = ("restore",)
+    actions = ("restore", "place_legal_hold", "remove_legal_hold")
 
     def has_restore_permission(self, request: HttpRequest) -> bool:
         return request.user.is_superuser
+
+    @admin.action(description="Place a legal hold", permissions=["restore"])
+    def place_legal_hold(self, request: HttpRequest, chosen: QuerySet[Version]) -> None:
+        self._set_legal_hold(request, chosen, True)
+
+    @admin.action(description="Remove the legal hold", permissions=["restore"])
+    def remove_legal_hold(self, request: HttpRequest, chosen: QuerySet[Version]) -> None:
+        self._set_legal_hold(request, chosen, False)
+
+    def _set_legal_hold(self, request: HttpRequest, chosen: QuerySet[Version], on: bool) -> None:
+        versions = list(chosen.select_related("bucket__tenant")[: MAX_RESTORED + 1])
+        if len(versions) > MAX_RESTORED:
+            messages.error(request, f"Select at most {MAX_RESTORED} versions.")
+            return
+        for version in versions:
+            with _reporting(request, version.key):
+                api_for(request, version.bucket.tenant.name).put(
+                    f"buckets/{version.bucket}/object-legal-hold/{version.key}",
+                    {"legal_hold": on},
+                    versionId=self.shown_id(version),
+                )
+                messages.success(request, f"{version.key}: legal hold {'on' if on else 'off'}.")
 
     @admin.action(description="Restore: make a copy current", permissions=["restore"])
     def restore(self, request: HttpRequest, chosen: QuerySet[Version]) -> None:

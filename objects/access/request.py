@@ -11,6 +11,7 @@ from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core import clock
 from core.config import config
+from objects.locking.state import Lock
 from objects.metadata.found import VersionView
 from objects.validation import parse_tagging_header
 from tenants.policy.parser import ARN_PREFIX
@@ -91,6 +92,8 @@ class AccessRequest:
             return tags.tags.get(tag) if tags else None
         if name in ("prefix", "delimiter", "max-keys") and self.key is None:
             return self.client.query.get(name) if self.action.startswith("s3:ListBucket") else None
+        if name.startswith("object-lock-"):
+            return Lock.from_headers(self.client.headers).condition_keys().get(key)
         if name.startswith(("x-amz-", "if-")):
             return self.client.headers.get(name)
         return None

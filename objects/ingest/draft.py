@@ -8,6 +8,9 @@ from datetime import datetime
 from typing import Any, Protocol
 from uuid import UUID
 
+from objects.encryption.envelope import EncryptionRequest, Envelope
+from objects.locking.state import UNLOCKED, Lock
+
 
 class ChecksumClaim(Protocol):
     """One of the S3 checksums: its value, or None when it comes in the trailer."""
@@ -69,6 +72,12 @@ class Draft:
     checksum: ChecksumClaim | None = None
     algorithm: str | None = None  # what to compute when nothing is claimed
     conditions: Conditions = UNCONDITIONAL
+    encryption: EncryptionRequest | None = None
+    lock: Lock = UNLOCKED
+
+    @property
+    def customer_key(self) -> bytes | None:
+        return None if self.encryption is None else self.encryption.customer_key
 
 
 @dataclass(kw_only=True, slots=True)
@@ -79,3 +88,4 @@ class Written:
     etag: str
     checksums: dict[str, str] | None
     last_modified: datetime
+    encryption: Envelope | None = None

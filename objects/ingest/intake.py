@@ -31,6 +31,7 @@ from core.errors import (
     StorageFull,
 )
 from core.io.streams import SMALL, Body, Whole
+from objects.encryption.chunks import Encryptor
 from objects.ingest.digests import Hashing, verify_small
 from objects.ingest.draft import Draft
 from objects.ingest.hashed_together import Together
@@ -86,10 +87,19 @@ class Intake:
         self._budget = Budget(memory_budget)
         self._spill = spill
 
-    async def take(self, body: Body, draft: Draft, *, policy: str, ack: str, name: UUID) -> Taken:
-        """Receive a body and make it durable."""
+    async def take(
+        self,
+        body: Body,
+        draft: Draft,
+        *,
+        policy: str,
+        ack: str,
+        name: UUID,
+        encryptor: Encryptor | None = None,
+    ) -> Taken:
+        """Receive a body and make it durable. Size and digests are those of the plaintext."""
         try:
-            return await self._take(body, draft, policy, ack, name)
+            return await self._take(body, draft, policy, ack, name, encryptor)
         except (NotEnoughDrives, QuorumNotMet) as error:
             if self.segments.is_full(policy, ack):
                 raise StorageFull() from error
@@ -99,19 +109,30 @@ class Intake:
                 raise StorageFull("The gateway's directory for temporary files is full.") from error
             raise
 
-    async def _take(self, body: Body, draft: Draft, policy: str, ack: str, name: UUID) -> Taken:
+    async def _take(
+        self,
+        body: Body,
+        draft: Draft,
+        policy: str,
+        ack: str,
+        name: UUID,
+        encryptor: Encryptor | None,
+    ) -> Taken:
         size = body.length
         if size is None:
             raise MissingContentLength()
-        if size >= self._inline_from and size:
-            return await self._stream(body, size, draft, policy, ack)
+        stored_size = size if encryptor is None else encryptor.stored_size
+        if stored_size >= self._inline_from and size:
+            return await self._stream(body, size, draft, policy, ack, encryptor)
         if type(body) is Whole and size <= SMALL:
             content = body.content
             etag, checksum = verify_small(content, draft, body.trailer)
             RECEIVING.hit()
+            if encryptor is not None:
+                content = encryptor.feed(content)
             taken = Taken(size, etag, checksum, content, self, policy, ack, name)
         else:
-            taken = await self._gather(body, size, draft, policy, ack, name)
+            taken = await self._gather(body, size, draft, policy, ack, name, encryptor)
         if size:
             try:
                 await taken.append()
@@ -121,7 +142,14 @@ class Intake:
         return taken
 
     async def _gather(
-        self, body: Body, size: int, draft: Draft, policy: str, ack: str, name: UUID
+        self,
+        body: Body,
+        size: int,
+        draft: Draft,
+        policy: str,
+        ack: str,
+        name: UUID,
+        encryptor: Encryptor | None,
     ) -> Taken:
         held = size if self._budget.take(size) else 0
         payload: list[Buffer] | BinaryIO = [] if held == size else self._temporary()
@@ -132,6 +160,8 @@ class Intake:
                 while piece := await body.read():
                     received += len(piece)
                     await hashing.feed(piece)
+                    if encryptor is not None and not (piece := encryptor.feed(piece)):
+                        continue
                     if isinstance(payload, list):
                         payload.append(piece)
                     else:
@@ -147,15 +177,24 @@ class Intake:
             raise
         return taken
 
-    async def _stream(self, body: Body, size: int, draft: Draft, policy: str, ack: str) -> Taken:
-        writer = await self.segments.write(policy, ack, size)
+    async def _stream(
+        self,
+        body: Body,
+        size: int,
+        draft: Draft,
+        policy: str,
+        ack: str,
+        encryptor: Encryptor | None,
+    ) -> Taken:
+        stored_size = size if encryptor is None else encryptor.stored_size
+        writer = await self.segments.write(policy, ack, stored_size)
         try:
             with Hashing(draft, self.threads, self.together) as hashing:
                 received = 0
                 while piece := await body.read():
                     received += len(piece)
                     await hashing.feed(piece)
-                    await writer.feed(piece)
+                    await writer.feed(piece if encryptor is None else encryptor.feed(piece))
                     RECEIVING.hit()
                 if received != size:
                     raise IncompleteBody()

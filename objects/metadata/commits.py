@@ -22,8 +22,9 @@ from uuid import UUID
 import orjson
 import psycopg
 
+from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import PENDING, ReplicationConfiguration
-from core import failpoints, request_context
+from core import clock, failpoints, request_context
 from core.db.coalesce import Coalescer
 from core.db.pools import COMMIT, MISC, WAITING, Lanes
 from core.errors import (
@@ -74,7 +75,10 @@ class Row:
     once more, with the layout epoch they were found under.
     """
 
-    __slots__ = ("body", "conditions", "context", "decision", "fresh", "key", "kind", "shared")
+    __slots__ = (
+        "_has_own_retention", "body", "conditions", "context", "decision", "fresh", "key", "kind",
+        "shared",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -94,6 +98,7 @@ class Row:
         self.fresh = fresh
         self.shared = shared
         self.context = request_context.current_fields()
+        self._has_own_retention = body.get("lock_mode") is not None
         self.decide(found)
 
     def decide(self, found: Found) -> None:
@@ -109,6 +114,15 @@ class Row:
             matching = rules.matching(self.key, body.get("tags", {})).values()
             if any(rule.delete_markers or not is_marker for rule in matching):
                 body["replication"] = PENDING
+        if found.bucket is not None and found.bucket.object_lock and not self._has_own_retention:
+            self._retain(found.bucket.configuration.get(DefaultRetention))
+
+    def _retain(self, default: DefaultRetention | None) -> None:
+        """Give a new version the bucket's default retention. Delete markers are never locked."""
+        if self.kind not in ("put", "complete", "replica") or self.body.get("is_marker"):
+            return
+        self.body["lock_mode"] = default and default.mode
+        self.body["lock_until"] = default and default.until(clock.now().replace(microsecond=0))
 
 
 class Outcome:

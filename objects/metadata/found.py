@@ -15,6 +15,8 @@ from uuid import UUID
 import orjson
 
 from buckets.values import BucketView as BucketView
+from objects.encryption.envelope import Envelope
+from objects.locking.state import UNLOCKED, Lock
 from objects.metadata import wire
 from objects.tiers.state import UNTIERED, Tiering
 from storage_nodes.located import Located
@@ -103,6 +105,7 @@ class VersionView:
         self.last_modified: datetime
         self.storage_class: str
         self.storage_policy: str
+        self._extra: str | dict[str, Any] | None
         (
             self.id, self.is_latest, self.is_marker, self.is_null, self.size, self.etag,
             self.last_modified, headers, metadata, tags, self._checksums, parts,
@@ -130,7 +133,23 @@ class VersionView:
     def extra(self) -> dict[str, Any]:
         """acl, owner_id, lock_mode, lock_until, lock_hold, replication, encryption: mostly none of
         it."""
-        return orjson.loads(self._extra) if self._extra else {}
+        if isinstance(self._extra, str):
+            self._extra = orjson.loads(self._extra)
+        return self._extra or {}
+
+    @property
+    def encryption(self) -> Envelope | None:
+        return Envelope.from_json(self.extra.get("encryption")) if self._extra else None
+
+    @property
+    def stored_size(self) -> int:
+        """The length of its extents or remote copy, which encryption adds to."""
+        envelope = self.encryption
+        return self.size if envelope is None else envelope.stored_size
+
+    @property
+    def lock(self) -> Lock:
+        return Lock.from_columns(self.extra) if self._extra else UNLOCKED
 
     @property
     def acl(self) -> str | None:

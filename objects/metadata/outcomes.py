@@ -14,6 +14,8 @@ from core.errors import (
 )
 from objects.metadata.commits import Outcome, Row
 
+LOCKED = "Access Denied because object protected by object lock."
+
 
 def refusal(outcome: Outcome, row: Row) -> StoreError:
     """The error for an outcome that is not `done`."""
@@ -28,7 +30,7 @@ def refusal(outcome: Outcome, row: Row) -> StoreError:
         case "marker":
             return MethodNotAllowed(method="PUT", resource_type="DeleteMarker")
         case "locked":
-            return AccessDenied("Access Denied because object protected by object lock.")
+            return AccessDenied(LOCKED)
         case "no_upload":
             return NoSuchUpload(upload_id=row.body["upload_id"].hex)
         case "closed":

@@ -8,11 +8,13 @@ from typing import Any
 from uuid import UUID
 
 from core.db.pools import MISC, Lanes
+from objects.encryption.envelope import Envelope
 from objects.metadata.extents import ExtentRow
 
 _UPLOAD = """
 SELECT id, bucket_id, key, initiated, headers, metadata, tags, acl, storage_class, storage_policy,
-       checksum_algorithm, checksum_type, state, completed, version_id, initiator_id, owner_id
+       checksum_algorithm, checksum_type, state, completed, version_id, initiator_id, owner_id,
+       encryption, lock_mode, lock_until, lock_hold
 FROM upload_by_id(%s) WHERE bucket_id = %s AND key = %s
 """
 _PARTS_AFTER = """
@@ -55,6 +57,14 @@ class Upload:
     version_id: UUID | None
     initiator_id: UUID | None = None
     owner_id: UUID | None = None
+    encryption: dict[str, Any] | None = None
+    lock_mode: str | None = None
+    lock_until: datetime | None = None
+    lock_hold: bool = False
+
+    @property
+    def envelope(self) -> Envelope | None:
+        return Envelope.from_json(self.encryption)
 
     @property
     def upload_id(self) -> str:

@@ -128,7 +128,7 @@ async def _plan_without_rewrite(store: Store, who: Requester, item: Item) -> Pla
     """Newly written bytes cannot wait for the other items: their segment closes meanwhile."""
     planned = await plan(store, who, item)
     if planned.copy is not None and not planned.copy.shares_bytes:
-        raise InvalidRequest("An atomic batch cannot copy to another storage policy.")
+        raise InvalidRequest("An atomic batch cannot copy to another storage policy or encryption.")
     return planned
 
 

@@ -7,6 +7,7 @@ from urllib.parse import quote
 from uuid import UUID
 
 from buckets.configuration.acl import Acl
+from buckets.configuration.encryption import BucketEncryption
 from core.errors import (
     AccessDenied,
     InvalidArgument,
@@ -19,10 +20,13 @@ from core.errors import (
 from core.names import check_key, new_id
 from objects import authorization
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
+from objects.encryption import headers as sse
+from objects.encryption.envelope import SSE_C, EncryptionRequest
 from objects.ingest.draft import Conditions, Draft
 from objects.metadata import wire
 from objects.metadata.commits import Row
-from objects.metadata.found import Found
+from objects.metadata.found import Found, Question
+from objects.metadata.outcomes import LOCKED
 from objects.services import history
 from objects.services.copy import PlannedCopy
 from objects.services.requester import Requester
@@ -84,6 +88,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         metadata=version.metadata,
         tags=version.tags,
         storage_class=version.storage_class,
+        encryption=_kept_encryption(source, target),
     )
     if item.operation == "restore":
         draft.acl = _restored_acl(source)
@@ -100,7 +105,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
-    return Plan(target, PlannedCopy(source, target, key, draft), delete)
+    return Plan(target, PlannedCopy(store, source, target, key, draft), delete)
 
 
 def _validate(item: Item) -> None:
@@ -127,11 +132,22 @@ async def _plan_delete(store: Store, who: Requester, item: Item) -> Plan:
     overrides = {"s3:versionid": item.version_id}
     authorization.require(found, who.client, action, item.key, overrides=overrides)
     assert found.bucket is not None
+    if item.version_id is not None and found.bucket.object_lock:
+        await _refuse_locked(store, item)
     if item.is_undo:
         history.require_restorable(found.bucket)
     body |= {"bucket_id": found.bucket.id, "key": item.key}
     conditions = Conditions(if_version=item.if_version).as_json()
     return Plan(found, delete=Row(kind, found, item.key, body, conditions=conditions))
+
+
+async def _refuse_locked(store: Store, item: Item) -> None:
+    """For the dry run. The commit checks the lock itself."""
+    version = (
+        await store.look(Question(None, item.bucket, item.key, item.version_id, True))
+    ).version
+    if version is not None and (version.lock.hold or version.lock.is_retained):
+        raise AccessDenied(LOCKED)
 
 
 async def _source(store: Store, who: Requester, item: Item, target: Found) -> Found:
@@ -157,11 +173,25 @@ def _require_write(target: Found, who: Requester, item: Item, draft: Draft) -> N
     headers = {"x-amz-copy-source": quote(f"{item.bucket}/{item.key}") + version}
     if draft.storage_class != "STANDARD":
         headers["x-amz-storage-class"] = draft.storage_class
+    headers |= sse.describe(draft.encryption)
     if draft.acl and (canned := Acl.loads(draft.acl).canned):
         headers["x-amz-acl"] = canned
     client, key = replace(who.client, headers=who.client.headers | headers), item.destination[1]
     authorization.require(target, client, "s3:PutObject", key, tags=draft.tags)
     authorization.require_for_draft(target, client, key, draft)
+
+
+def _kept_encryption(source: Found, target: Found) -> EncryptionRequest | None:
+    """The source's encryption, unless another bucket's default replaces it."""
+    assert source.bucket is not None
+    assert source.version is not None
+    assert target.bucket is not None
+    envelope = source.version.encryption
+    if envelope is None:
+        return None
+    default = target.bucket.configuration.get(BucketEncryption)
+    is_replaced = source.bucket.id != target.bucket.id and default and default.algorithm
+    return None if is_replaced and envelope.mode != SSE_C else envelope.as_request()
 
 
 def _restored_acl(source: Found) -> str | None:

@@ -12,6 +12,7 @@ from buckets.configuration.access import OBJECT_WRITER, OwnershipControls
 from buckets.configuration.acl import PRIVATE
 from buckets.configuration.bucket import BucketConfiguration
 from buckets.configuration.document import Document
+from buckets.configuration.object_lock import DefaultRetention
 from buckets.values import BucketView
 from core import request_context
 from core.config import config
@@ -51,6 +52,7 @@ def create(
     *,
     storage_policy: str | None = None,
     ack: str | None = None,
+    object_lock: bool = False,
 ) -> BucketView:
     """Create the bucket that `found` names, for the caller's tenant.
 
@@ -70,6 +72,7 @@ def create(
             not stored.items() <= (_DEFAULTS | existing.documents).items()
             or storage_policy not in (None, existing.storage_policy)
             or ack not in (None, existing.ack)
+            or (object_lock and not existing.object_lock)
         ):
             raise BucketAlreadyOwnedByYou(bucket_name=name)
         return existing
@@ -84,6 +87,7 @@ def create(
             documents=stored,
             storage_policy=storage_policy and policy(storage_policy).name,
             ack=ack,
+            object_lock=object_lock,
             actor=actor_of(found),
         )
 
@@ -96,6 +100,11 @@ def delete(found: Found) -> None:
 def set_versioning(found: Found, status: str) -> None:
     with changing(found) as bucket:
         control.set_versioning(bucket.id, status, actor=actor_of(found))
+
+
+def set_object_lock(found: Found, default: DefaultRetention | None) -> None:
+    with changing(found) as bucket:
+        control.set_object_lock(bucket.id, default, actor=actor_of(found))
 
 
 def configure(found: Found, document: Document) -> None:

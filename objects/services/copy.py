@@ -2,7 +2,7 @@
 
 Bytes are shared, not moved: the copy's extents name the source's segments, which the commit holds
 in place. Where the target's storage policy is another, a checksum is asked for that nobody has
-computed, or the bytes lie in small pieces, they are read and written anew.
+computed, the encryption differs, or the bytes lie in small pieces, they are read and written anew.
 
 Promise: the source may be overwritten, deleted or rewritten while it is copied; the copy has the
 bytes of the version that was looked up, or fails.
@@ -16,9 +16,12 @@ from dataclasses import replace
 from typing import Any
 from uuid import UUID
 
+from buckets.values import BucketView
 from core.errors import InvalidRequest, NoSuchUpload, SlowDown
 from core.names import new_id
 from core.ranges import ByteRange
+from objects.encryption import data_keys
+from objects.encryption.envelope import SSE_C, EncryptionRequest, Envelope
 from objects.ingest.digests import Hashing
 from objects.ingest.draft import Draft, Written
 from objects.metadata import extents, queries, wire
@@ -26,8 +29,9 @@ from objects.metadata.commits import Outcome, Row
 from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.services import read
-from objects.services.multipart import part_draft, part_row
-from objects.services.write import commit_taken, described
+from objects.services.multipart import data_key_of, part_draft, part_row
+from objects.services.version_bodies import Copied, StoredBytes
+from objects.services.write import commit_taken, described, take_stream, take_version
 from objects.store import Store
 from objects.validation import check_object
 
@@ -46,10 +50,11 @@ async def copy(
     draft: Draft,
     *,
     checksum_algorithm: str | None = None,
+    source_key: bytes | None = None,
 ) -> Written:
     """Make the source's version the latest version of `key` in the target's bucket.
 
-    `draft` says everything of the new version but its bytes.
+    `draft` says everything of the new version but its bytes. `source_key` is for SSE-C.
     """
     version, bucket = source.version, target.bucket
     assert version is not None
@@ -60,35 +65,37 @@ async def copy(
             f" source: {MAX_COPY_BYTES}"
         )
     read.require_readable(source)
+    data_keys.check_customer_key(version.encryption, source_key)
     version_id = new_id()
     check_object(key, draft)
     made = described(version_id, target, key, draft)
     row = Row("put", target, key, made, conditions=draft.conditions.as_json())
-    may_share = _may_share(version, made["storage_policy"], 0, version.size)
-    if may_share and _has(version, checksum_algorithm):
+    wanted = data_keys.choose(store, bucket, draft.encryption)
+    if (
+        _has_protection(version.encryption, wanted, source_key)
+        and _may_share(version, made["storage_policy"], 0, version.stored_size)
+        and _has(version, checksum_algorithm)
+    ):
+        envelope = await _shared_envelope(store, bucket, version, wanted)
+        made["encryption"] = envelope and envelope.to_json()
         made["size"], made["etag"], made["checksums"] = (
             version.size,
             version.etag,
             version.checksums,
         )
         made["parts"] = version.parts  # ETag and checksum may be made of theirs
-        outcome = await _commit_shared(store, version, row, target, 0, version.size)
+        outcome = await _commit_shared(store, version, row, target, 0, version.stored_size)
     else:
-        async with aclosing(Copied(store, source, 0, version.size)) as body:
-            taken = await store.intake.take(
-                body,
-                replace(draft, algorithm=checksum_algorithm),
-                policy=made["storage_policy"],
-                ack=bucket.ack,
-                name=version_id,
-            )
-        made["size"], made["etag"], made["checksums"] = taken.size, taken.etag, taken.checksum
+        draft = replace(draft, algorithm=checksum_algorithm)
+        async with aclosing(Copied(store, source, 0, version.size, source_key)) as body:
+            taken, envelope = await take_version(store, bucket, made, body, draft)
         outcome = await commit_taken(store, target, row, taken)
     return Written(
         version_id=wire.shown(version_id, is_null=outcome.is_null),
         etag=made["etag"],
         checksums=made["checksums"],
         last_modified=outcome.last_modified,
+        encryption=envelope,
     )
 
 
@@ -100,6 +107,9 @@ async def part_copy(
     upload_id: str,
     number: int,
     part: ByteRange | None,
+    *,
+    source_key: bytes | None = None,
+    customer_key: bytes | None = None,
 ) -> Written:
     """Make a range of the source's version (None: all of it) one part of an upload."""
     version, bucket = source.version, target.bucket
@@ -114,16 +124,26 @@ async def part_copy(
     read.require_readable(source)
     draft = part_draft(Draft(), upload)
     part_id = new_id()
-    if _may_share(version, upload.storage_policy, start, stop):
+    data_keys.check_customer_key(version.encryption, source_key)
+    data_key = await data_key_of(store, upload, customer_key)
+    is_plain = version.encryption is None and data_key is None
+    if is_plain and _may_share(version, upload.storage_policy, start, stop):
         etag, checksum = await _digests(store, source, start, stop, draft)
         row = part_row(
             target, upload, part_id, number, size=stop - start, etag=etag, checksum=checksum
         )
         outcome = await _commit_shared(store, version, row, target, start, stop)
     else:
-        async with aclosing(Copied(store, source, start, stop)) as body:
-            taken = await store.intake.take(
-                body, draft, policy=upload.storage_policy, ack=bucket.ack, name=part_id
+        async with aclosing(Copied(store, source, start, stop, source_key)) as body:
+            taken = await take_stream(
+                store,
+                body,
+                draft,
+                data_key,
+                policy=upload.storage_policy,
+                ack=bucket.ack,
+                name=part_id,
+                part_number=number,
             )
         etag, checksum = taken.etag, taken.checksum or {}
         row = part_row(
@@ -131,7 +151,11 @@ async def part_copy(
         )
         outcome = await commit_taken(store, target, row, taken)
     return Written(
-        version_id=None, etag=etag, checksums=checksum, last_modified=outcome.last_modified
+        version_id=None,
+        etag=etag,
+        checksums=checksum,
+        last_modified=outcome.last_modified,
+        encryption=upload.envelope,
     )
 
 
@@ -139,9 +163,10 @@ class PlannedCopy:
     """A whole-object copy whose `row` the caller commits, possibly together with others.
 
     Within a bucket the copy keeps the version's storage policy. Shared bytes have no size limit.
+    An SSE-C object is copied as ciphertext, and stays under its key.
     """
 
-    def __init__(self, source: Found, target: Found, key: str, draft: Draft) -> None:
+    def __init__(self, store: Store, source: Found, target: Found, key: str, draft: Draft) -> None:
         version, bucket = source.version, target.bucket
         assert version is not None
         assert bucket is not None
@@ -150,67 +175,71 @@ class PlannedCopy:
         self._source, self._version, self._bucket = source, version, bucket
         read.require_readable(source)
         made = described(new_id(), target, key, draft)
-        self.shares_bytes = _is_shareable(version) and (
-            source.bucket.id == bucket.id or version.storage_policy == made["storage_policy"]
+        self._wanted = data_keys.choose(store, bucket, draft.encryption)
+        self._keeps_bytes = _has_protection(version.encryption, self._wanted, None)
+        self.shares_bytes = (
+            self._keeps_bytes
+            and _is_shareable(version)
+            and (source.bucket.id == bucket.id or version.storage_policy == made["storage_policy"])
         )
         if not self.shares_bytes and version.size > MAX_COPY_BYTES:
-            raise InvalidRequest("Use a multipart copy for over 5 GiB to another storage policy.")
+            raise InvalidRequest(
+                "Use a multipart copy for over 5 GiB to another storage policy or encryption."
+            )
         self.row = Row("put", target, key, made, conditions=draft.conditions.as_json())
 
     @asynccontextmanager
     async def staged(self, store: Store) -> AsyncIterator[None]:
         """Give the row its bytes. Commit it inside the block."""
         row, version, bucket = self.row, self._version, self._bucket
-        if self.shares_bytes:
-            row.body["extents"], row.shared = await _extents(store, version)
-            for column in ("size", "etag", "checksums", "parts", "storage_policy"):
+        if self._keeps_bytes:
+            envelope = await _shared_envelope(store, bucket, version, self._wanted)
+            row.body["encryption"] = envelope and envelope.to_json()
+            for column in ("size", "etag", "checksums", "parts"):
                 row.body[column] = getattr(version, column)
-            yield
-            return
-        async with aclosing(Copied(store, self._source, 0, version.size)) as body:
-            taken = await store.intake.take(
-                body,
-                Draft(),
-                policy=row.body["storage_policy"],
-                ack=bucket.ack,
-                name=row.body["id"],
-            )
+            if self.shares_bytes:
+                row.body["extents"], row.shared = await _extents(store, version)
+                row.body["storage_policy"] = version.storage_policy
+                yield
+                return
+            policy, name = row.body["storage_policy"], row.body["id"]
+            async with aclosing(StoredBytes(store, self._source)) as stored:
+                taken = await store.intake.take(
+                    stored, Draft(), policy=policy, ack=bucket.ack, name=name
+                )
+        else:
+            draft = Draft(encryption=self._wanted)
+            async with aclosing(Copied(store, self._source, 0, version.size)) as body:
+                taken, _ = await take_version(store, bucket, row.body, body, draft)
         with closing(taken):
-            row.body.update(size=taken.size, etag=taken.etag, checksums=taken.checksum)
             row.body["extents"], row.fresh = taken.extents, taken.stored
             yield
 
 
-class Copied:
-    """A version's bytes as a body to be taken in."""
-
-    __slots__ = ("_at", "_found", "_reading", "_stop", "_store", "length", "trailer")
-
-    def __init__(self, store: Store, found: Found, start: int, stop: int) -> None:
-        self._store = store
-        self._found = found
-        self._at = start
-        self._stop = stop
-        self._reading: read.Reading | None = None
-        self.length: int | None = stop - start
-        self.trailer: dict[str, str] = {}
-
-    async def read(self) -> bytes:
-        if self._reading is None:
-            wanted = ByteRange(self._at, self._stop)
-            assert self._found.version is not None
-            self._reading = await read.open_version(self._store, self._found.version, wanted)
-        return bytes(await self._reading.next())
-
-    async def aclose(self) -> None:
-        """Stop reading, however much was taken."""
-        if self._reading is not None:
-            await self._reading.close()
-
-
 def _is_shareable(version: VersionView) -> bool:
-    is_on_drives = version.tiering.is_local and bool(version.locations or not version.size)
-    return is_on_drives and not version.extra.get("encryption")
+    return version.tiering.is_local and bool(version.locations or not version.size)
+
+
+def _has_protection(
+    source: Envelope | None, wanted: EncryptionRequest | None, source_key: bytes | None
+) -> bool:
+    """Whether the source's stored bytes are already protected as the copy must be."""
+    if source is None or wanted is None:
+        return source is None and wanted is None
+    if source.mode != wanted.mode:
+        return False
+    if wanted.mode == SSE_C:
+        return wanted.customer_key == source_key
+    return data_keys.key_name(wanted) == source.key
+
+
+async def _shared_envelope(
+    store: Store, bucket: BucketView, version: VersionView, wanted: EncryptionRequest | None
+) -> Envelope | None:
+    if version.encryption is None or wanted is None or wanted.mode == SSE_C:
+        return version.encryption
+    await data_keys.wrapping_key(store, bucket, wanted)  # the target's tenant must have the key
+    return data_keys.labelled(await data_keys.refreshed(store, version.encryption), wanted)
 
 
 def _may_share(version: VersionView, storage_policy: str, start: int, stop: int) -> bool:
@@ -253,7 +282,7 @@ async def _extents(
     A later layout holds only what was still named when it was written: the commit refuses it.
     """
     found, epochs = await queries.extents_of(store.lanes, version.id)
-    if sum(row[4] for row in found) == version.size:
+    if sum(row[4] for row in found) == version.stored_size:
         return found, epochs
     # The source was deleted since: its bytes may still be where they were then.
     return _located(version), {one.segment_id: one.epoch for one in version.locations}

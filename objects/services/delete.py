@@ -30,6 +30,7 @@ class Entry:
     key: str
     version_id: str | None = None
     conditions: Conditions = UNCONDITIONAL
+    bypass_governance: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -86,7 +87,14 @@ async def delete_many(
         chunk = entries[first : first + _AT_ONCE]
         results = await asyncio.gather(
             *(
-                delete(store, found, entry.key, entry.version_id, entry.conditions)
+                delete(
+                    store,
+                    found,
+                    entry.key,
+                    entry.version_id,
+                    entry.conditions,
+                    bypass_governance=entry.bypass_governance,
+                )
                 for entry in chunk
             ),
             return_exceptions=True,

@@ -21,7 +21,12 @@ from core.errors import InvalidRequest, NoSuchUpload, SlowDown
 from core.io.streams import Body
 from core.names import new_id
 from objects.access.ownership import owner_of_new, writer_of
+from objects.encryption import data_keys
+from objects.encryption.chunks import stored_size
+from objects.encryption.data_keys import DataKey
+from objects.encryption.envelope import Envelope
 from objects.ingest.draft import Conditions, Draft, Written
+from objects.locking.state import Lock
 from objects.metadata import queries, wire
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
@@ -29,7 +34,13 @@ from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
 from objects.services import assembly
 from objects.services.assembly import ListedPart
-from objects.services.write import commit_taken, policy_of_new, tiering_of_new
+from objects.services.write import (
+    commit_taken,
+    lock_of_new,
+    policy_of_new,
+    take_stream,
+    tiering_of_new,
+)
 from objects.store import Store
 from objects.validation import check_object, check_size
 
@@ -61,6 +72,9 @@ async def create(
     bucket = found.bucket
     assert bucket is not None
     check_object(key, draft)
+    lock = lock_of_new(bucket, draft)
+    wanted = data_keys.choose(store, bucket, draft.encryption)
+    envelope = None if wanted is None else (await data_keys.create(store, bucket, wanted)).envelope
     upload_id = new_id()
     caller = found.caller
     row = Row(
@@ -81,7 +95,8 @@ async def create(
             "storage_policy": policy_of_new(found, draft.storage_class),
             "checksum_algorithm": checksum_algorithm,
             "checksum_type": checksum_type,
-            "lock_hold": False,
+            "encryption": envelope and envelope.to_json(),
+            **lock,
         },
     )
     outcome = await store.commit(row, found)
@@ -98,12 +113,16 @@ async def upload_part(
     upload = await _open_upload(store, found, key, upload_id)
     assert found.bucket is not None
     part_id = new_id()
-    taken = await store.intake.take(
+    data_key = await data_key_of(store, upload, draft.customer_key)
+    taken = await take_stream(
+        store,
         body,
         part_draft(draft, upload),
+        data_key,
         policy=upload.storage_policy,
         ack=found.bucket.ack,
         name=part_id,
+        part_number=number,
     )
     checksum = taken.checksum
     row = part_row(
@@ -113,8 +132,21 @@ async def upload_part(
     if draft.checksum is None and upload.checksum_algorithm is None:
         checksum = None  # what the client neither sent nor asked for
     return Written(
-        version_id=None, etag=taken.etag, checksums=checksum, last_modified=outcome.last_modified
+        version_id=None,
+        etag=taken.etag,
+        checksums=checksum,
+        last_modified=outcome.last_modified,
+        encryption=upload.envelope,
     )
+
+
+async def data_key_of(store: Store, upload: Upload, customer_key: bytes | None) -> DataKey | None:
+    """The key that the upload's parts are encrypted with."""
+    envelope = upload.envelope
+    if envelope is None:
+        data_keys.check_customer_key(None, customer_key)
+        return None
+    return await data_keys.unwrap(store, envelope, customer_key)
 
 
 def part_row(
@@ -156,6 +188,7 @@ async def complete(
     checksum: tuple[str, str | None] | None = None,
     checksum_type: str | None = None,
     size: int | None = None,
+    customer_key: bytes | None = None,
 ) -> Written:
     """Make the listed parts the latest version of the key."""
     bucket = found.bucket
@@ -168,6 +201,7 @@ async def complete(
             store.lanes, wire.upload_id(upload_id), [part.number for part in parts]
         )
         upload = await _upload(store, found, key, upload_id)
+        data_keys.check_customer_key(upload.envelope, customer_key)
         if upload.state == "completed":
             return await _answer_again(store, upload, parts)
         assemble = partial(
@@ -176,11 +210,12 @@ async def complete(
         # Thousands of parts take a second: in a thread, which lets the loop have its turns.
         assembled = assemble() if len(parts) < _MANY else await asyncio.to_thread(assemble)
         _check_claims(assembled, upload, checksum, checksum_type, size)
+        envelope = await _completed_envelope(store, upload, assembled)
         row = Row(
             "complete",
             found,
             key,
-            _version_of(found, upload, version_id, assembled),
+            _version_of(found, upload, version_id, assembled, envelope),
             conditions=conditions.as_json(),
         )
         await COMPLETING.reach()
@@ -192,6 +227,7 @@ async def complete(
                 etag=assembled.etag,
                 checksums=assembled.checksum,
                 last_modified=outcome.last_modified,
+                encryption=envelope,
             )
         # `parts`: one was sent anew since it was read. `no_upload`: another Complete or Abort has
         # won.
@@ -222,8 +258,22 @@ def _check_claims(
         assembly.check_whole(assembled, *checksum)
 
 
+async def _completed_envelope(
+    store: Store, upload: Upload, assembled: assembly.Assembled
+) -> Envelope | None:
+    if upload.envelope is None:
+        return None
+    envelope = await data_keys.refreshed(store, upload.envelope)
+    total = sum(stored_size(size) for _, size, _ in assembled.parts)
+    return envelope._replace(multipart=True, stored_size=total)
+
+
 def _version_of(
-    found: Found, upload: Upload, version_id: UUID, assembled: assembly.Assembled
+    found: Found,
+    upload: Upload,
+    version_id: UUID,
+    assembled: assembly.Assembled,
+    envelope: Envelope | None,
 ) -> dict[str, Any]:
     assert found.bucket is not None
     return {
@@ -245,7 +295,8 @@ def _version_of(
         **tiering_of_new(found.bucket, upload.storage_class),
         "acl": upload.acl,
         "owner_id": owner_of_new(found.bucket, upload.owner_id, upload.acl),
-        "lock_hold": False,
+        "encryption": envelope and envelope.to_json(),
+        **Lock(upload.lock_mode, upload.lock_until, upload.lock_hold or None).columns(),
     }
 
 
@@ -262,6 +313,7 @@ async def _answer_again(store: Store, upload: Upload, parts: Sequence[ListedPart
         etag=etag,
         checksums=checksum,
         last_modified=last_modified,
+        encryption=upload.envelope,
     )
 
 

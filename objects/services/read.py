@@ -9,9 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from buckets.configuration.replication import REPLICA
-from core.errors import InvalidObjectState, NotEnoughShards
+from core.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
 from core.io.streams import SMALL
 from core.ranges import ByteRange
+from objects.encryption import data_keys
+from objects.encryption.chunks import Decryptor
+from objects.encryption.envelope import Envelope
+from objects.encryption.stream import DecryptingStream
 from objects.metadata.found import Found, VersionView
 from objects.segments import Located, Stream
 from objects.store import Store
@@ -60,9 +64,11 @@ class Reading:
             await self._stream.close()
 
 
-async def open(store: Store, found: Found, part: ByteRange | None) -> Reading:
+async def open(
+    store: Store, found: Found, part: ByteRange | None, customer_key: bytes | None = None
+) -> Reading:
     """Begin to read what was found; None reads all of it."""
-    return await open_version(store, require_readable(found), part)
+    return await open_version(store, require_readable(found), part, customer_key)
 
 
 def require_readable(found: Found) -> VersionView:
@@ -81,10 +87,54 @@ def require_readable(found: Found) -> VersionView:
 
 
 async def open_version(
-    store: Store, version: VersionView, part: ByteRange | None = None
+    store: Store,
+    version: VersionView,
+    part: ByteRange | None = None,
+    customer_key: bytes | None = None,
 ) -> Reading:
     """Read any version from wherever it is, even if it is archived or moves meanwhile."""
+    envelope = version.encryption
+    if envelope is not None:
+        return await _open_encrypted(store, version, envelope, part, customer_key)
+    data_keys.check_customer_key(None, customer_key)
+    return await open_stored(store, version, part)
+
+
+async def _open_encrypted(
+    store: Store,
+    version: VersionView,
+    envelope: Envelope,
+    part: ByteRange | None,
+    customer_key: bytes | None,
+) -> Reading:
+    secret = (await data_keys.unwrap(store, envelope, customer_key)).secret
     start, stop = (0, version.size) if part is None else (part.start, part.stop)
+    if start == stop:
+        return Reading(version, start, stop, b"")
+    streams = [(0, version.size)]
+    if envelope.multipart:
+        streams = [(number, size) for number, size, _ in version.parts or ()]
+    decryptor = Decryptor(secret, streams, start, stop)
+    chunks = ByteRange(decryptor.stored_start, decryptor.stored_stop)
+    stored = await open_stored(store, version, None if part is None else chunks)
+    if stored.whole is not None:
+        whole = bytes(decryptor.feed(stored.whole))
+        if decryptor.left:
+            raise DecryptionFailed()
+        return Reading(version, start, stop, whole)
+    stream = DecryptingStream(stored, decryptor)
+    try:
+        return Reading(version, start, stop, None, stream, await stream.next())
+    except BaseException:
+        await stream.close()
+        raise
+
+
+async def open_stored(store: Store, version: VersionView, part: ByteRange | None = None) -> Reading:
+    """Read the bytes as they are stored. The cache therefore holds only ciphertext of an
+    encrypted object.
+    """
+    start, stop = (0, version.stored_size) if part is None else (part.start, part.stop)
     # A replica's sender chose its id, which may be that of another tenant's deleted version.
     is_cached = 0 < version.size <= SMALL and version.replication != REPLICA
     recent = store.recent.body(version.id) if is_cached else None

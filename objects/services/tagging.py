@@ -25,8 +25,15 @@ async def put_acl(store: Store, found: Found, key: str, acl: Acl) -> None:
     await amend(store, found, key, {"acl": acl.dumps()})
 
 
-async def amend(store: Store, found: Found, key: str, changed: Mapping[str, object]) -> None:
-    """Set columns that may change: tags, acl, lock_mode, lock_until, lock_hold, replication.
+async def amend(
+    store: Store,
+    found: Found,
+    key: str,
+    changed: Mapping[str, object],
+    *,
+    bypass_governance: bool = False,
+) -> None:
+    """Set columns that may change: tags, acl, the lock, replication, encryption.
 
     They become those of the version that was looked up, also when it is not the current one any
     more: the change came first, then.
@@ -45,6 +52,7 @@ async def amend(store: Store, found: Found, key: str, changed: Mapping[str, obje
             "version_id": named,
             "expected_id": version.id,
             "set": changed,
+            "bypass": bypass_governance,
         },
     )
     outcome = await store.commit(row, found)

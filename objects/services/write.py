@@ -7,12 +7,17 @@ from uuid import UUID
 
 from buckets.values import BucketView
 from core import failpoints
-from core.errors import InvalidStorageClass, SlowDown, StaleRevision
+from core.errors import InvalidRequest, InvalidStorageClass, SlowDown, StaleRevision
 from core.io.streams import Body, Whole
 from core.names import new_id
 from objects.access.ownership import owner_of_new, writer_of
+from objects.encryption import data_keys
+from objects.encryption.chunks import Encryptor, stored_size
+from objects.encryption.data_keys import DataKey
+from objects.encryption.envelope import Envelope
 from objects.ingest.draft import Draft, Written
 from objects.ingest.intake import Taken
+from objects.locking.state import UNLOCKED
 from objects.metadata import wire
 from objects.metadata.commits import Outcome, Row
 from objects.metadata.found import Found
@@ -35,23 +40,65 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     check_size(body.length, store.config.limits)
     version_id = new_id()
     made = described(version_id, found, key, draft)
-    taken = await store.intake.take(
-        body, draft, policy=made["storage_policy"], ack=bucket.ack, name=version_id
-    )
-    made["size"] = taken.size
-    made["etag"] = taken.etag
-    made["checksums"] = taken.checksum
+    taken, envelope = await take_version(store, bucket, made, body, draft)
     row = Row("put", found, key, made, conditions=draft.conditions.as_json())
     outcome = await commit_taken(store, found, row, taken)
     COMMITTED.hit()
-    if type(body) is Whole:
+    if type(body) is Whole and envelope is None:
         store.recent.keep(version_id, body.content)
     return Written(
         version_id=wire.shown(version_id, is_null=outcome.is_null),
         etag=taken.etag,
         checksums=taken.checksum,
         last_modified=outcome.last_modified,
+        encryption=envelope,
     )
+
+
+async def take_version(
+    store: Store, bucket: BucketView, made: dict[str, Any], body: Body, draft: Draft
+) -> tuple[Taken, Envelope | None]:
+    """Store a whole version's bytes, encrypted if they must be, and add their columns to `made`."""
+    wanted = data_keys.choose(store, bucket, draft.encryption)
+    data_key = None if wanted is None else await data_keys.create(store, bucket, wanted)
+    taken = await take_stream(
+        store, body, draft, data_key, policy=made["storage_policy"], ack=bucket.ack, name=made["id"]
+    )
+    made["size"], made["etag"], made["checksums"] = taken.size, taken.etag, taken.checksum
+    if data_key is None:
+        return taken, None
+    try:
+        envelope = await data_keys.refreshed(store, data_key.envelope)
+    except BaseException:
+        taken.close()
+        raise
+    envelope = envelope._replace(stored_size=stored_size(taken.size))
+    made["encryption"] = envelope.to_json()
+    return taken, envelope
+
+
+async def take_stream(
+    store: Store,
+    body: Body,
+    draft: Draft,
+    data_key: DataKey | None,
+    *,
+    policy: str,
+    ack: str,
+    name: UUID,
+    part_number: int = 0,
+) -> Taken:
+    """Store the body of one PUT or part."""
+    if data_key is None:
+        return await store.intake.take(body, draft, policy=policy, ack=ack, name=name)
+    encryptor = Encryptor(data_key.secret, part_number, body.length or 0)
+    taken = await store.intake.take(
+        body, draft, policy=policy, ack=ack, name=name, encryptor=encryptor
+    )
+    taken.etag = data_key.etag(taken.etag)
+    if data_key.envelope.has_opaque_etag and draft.checksum is None and draft.algorithm is None:
+        taken.checksum = None  # it would reveal short contents
+    return taken
 
 
 def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[str, Any]:
@@ -70,8 +117,15 @@ def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[st
         **tiering_of_new(bucket, draft.storage_class),
         "acl": draft.acl,
         "owner_id": owner_of_new(bucket, writer_of(found), draft.acl),
-        "lock_hold": False,
+        **lock_of_new(bucket, draft),
     }
+
+
+def lock_of_new(bucket: BucketView, draft: Draft) -> dict[str, Any]:
+    """The lock that was asked for. `Row.decide` adds the default retention."""
+    if draft.lock != UNLOCKED and not bucket.object_lock:
+        raise InvalidRequest("Bucket is missing Object Lock Configuration")
+    return draft.lock.columns()
 
 
 def policy_of_new(found: Found, storage_class: str) -> str:

@@ -250,11 +250,11 @@ BEGIN
                 INSERT INTO version (
                     id, bucket_id, key, rank, is_latest, is_marker, is_null, size, etag, checksums, headers,
                     metadata, tags, storage_class, storage_policy, acl, owner_id, encryption, lock_mode,
-                    lock_until, lock_hold, parts, last_modified, replication, tiering)
+                    lock_until, lock_hold, parts, last_modified, replication, tiering, hold_changed_at)
                 SELECT m.id, m.bucket_id, m.key, -m.seq, true, false, m.of_null, m.size, m.etag,
                        m.checksums, m.headers, m.metadata, m.tags, m.storage_class, m.storage_policy, m.acl,
                        m.owner_id, m.encryption, m.lock_mode, m.lock_until, m.lock_hold, m.parts, m.at,
-                       m.replication, m.tiering
+                       m.replication, m.tiering, m.hold_changed_at
                 FROM made m
             ), located AS (
                 INSERT INTO extent (version_id, position, segment_id, "offset", record_size, skip, length)

@@ -72,11 +72,13 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
            CASE WHEN pg_column_size(v.parts) > 8000 THEN '[]' ELSE v.parts::text END,
            v.storage_class, v.storage_policy,
            CASE WHEN v.acl IS NULL AND v.owner_id IS NULL AND v.lock_mode IS NULL AND v.tiering IS NULL
-                     AND NOT v.lock_hold AND v.replication IS NULL AND v.encryption IS NULL THEN NULL
+                     AND NOT v.lock_hold AND v.replication IS NULL AND v.encryption IS NULL
+                     AND v.hold_changed_at IS NULL THEN NULL
            ELSE jsonb_build_object(
                'acl', v.acl, 'owner_id', v.owner_id, 'lock_mode', v.lock_mode,
                'lock_until', v.lock_until, 'lock_hold', v.lock_hold, 'tiering', v.tiering,
-               'replication', v.replication, 'encryption', v.encryption)::text END,
+               'replication', v.replication, 'encryption', v.encryption,
+               'hold_changed_at', v.hold_changed_at)::text END,
            CASE WHEN v.size > 0 THEN nullif(array_to_json(ARRAY(
                SELECT json_build_array(
                    s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,

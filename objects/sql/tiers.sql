@@ -1,7 +1,8 @@
 -- Moving one version between storage classes, policies and remote tiers.
 
 -- Called by commit_versions with the key locked. `body`: bucket_id, key, version_id, `expected` and `set`
--- (storage_class, storage_policy and tiering, before and after), and optionally `extents` and `event`.
+-- (storage_class, storage_policy and tiering, before and after), and optionally `extents`, `event`
+-- and `data_key_id`, which says whose ciphertext was moved: a replica may reuse a version's id.
 CREATE OR REPLACE FUNCTION commit_move(body jsonb) RETURNS commit_outcome LANGUAGE plpgsql AS $$
 DECLARE
     old version;
@@ -12,7 +13,7 @@ BEGIN
     SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid;
     IF NOT FOUND OR body -> 'expected' <> jsonb_build_object(
         'storage_class', old.storage_class, 'storage_policy', old.storage_policy, 'tiering', old.tiering
-    ) THEN
+    ) OR body ? 'data_key_id' AND body ->> 'data_key_id' IS DISTINCT FROM old.encryption ->> 'id' THEN
         RETURN result;
     END IF;
     moved := jsonb_populate_record(old, body -> 'set');
@@ -31,7 +32,8 @@ BEGIN
         PERFORM add_extents(old.id, NULL, body -> 'extents');
     END IF;
     IF moved.tiering ->> 'copy' IS NULL
-       AND old.size <> (SELECT coalesce(sum(length), 0) FROM extent WHERE version_id = old.id) THEN
+       AND coalesce((old.encryption ->> 'stored_size')::bigint, old.size)
+           <> (SELECT coalesce(sum(length), 0) FROM extent WHERE version_id = old.id) THEN
         RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);
     END IF;
     IF moved.tiering ? 'restore_days' THEN
@@ -40,7 +42,7 @@ BEGIN
     result := ROW('done', old.id, nextval('version_seq'), old.last_modified, old.is_null, false, 0, 0, 0);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'move', old.bucket_id, old.key, result.seq,
-        body - '{bucket_id, key, version_id, expected}'::text[]
+        body - '{bucket_id, key, version_id, expected, data_key_id}'::text[]
         || jsonb_build_object('id', old.id, 'is_null', old.is_null, 'size', old.size, 'etag', old.etag));
     RETURN result;
 END

@@ -239,8 +239,16 @@ BEGIN
 END
 $$;
 
--- Change what may change of a version: tags, acl, lock, replication status. `body`: bucket_id, key, and
--- version_id (absent: the current version; `null`: the null one); `set` names the columns.
+-- Whether a retention in force would end sooner, or get another mode.
+CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE sql AS $$
+    SELECT old.lock_until > clock_timestamp() AND (
+        wanted ? 'lock_mode' AND wanted ->> 'lock_mode' IS DISTINCT FROM old.lock_mode
+        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE)
+$$;
+
+-- Change what may change of a version: tags, acl, lock, replication status, the wrapping of its data key.
+-- `body`: bucket_id, key, and version_id (absent: the current version; `null`: the null one); `set` names
+-- the columns; `bypass` allows weakening governance retention.
 CREATE OR REPLACE FUNCTION commit_amend(body jsonb)
 RETURNS commit_outcome LANGUAGE plpgsql AS $$
 DECLARE
@@ -267,6 +275,22 @@ BEGIN
         PERFORM reach_standby();
         RETURN ROW('done', NULL, NULL, NULL, true, false, 0, 0, 0)::commit_outcome;
     END IF;
+    -- A replica may have brought the id back with another data key.
+    IF wanted ? 'encryption' AND wanted #> '{encryption,id}' IS DISTINCT FROM old.encryption -> 'id' THEN
+        result.outcome := 'absent';
+        RETURN result;
+    END IF;
+    IF weakens_retention(old, wanted) THEN
+        IF NOT (old.lock_mode = 'GOVERNANCE' AND body @> '{"bypass": true}') THEN
+            result.outcome := 'locked';
+            RETURN result;
+        END IF;
+        PERFORM set_config('objstore.bypass_governance', 'on', true);
+    END IF;
+    IF wanted ? 'lock_hold' THEN
+        wanted := wanted || jsonb_build_object(
+            'hold_changed_at', greatest(clock_timestamp(), old.hold_changed_at + interval '1 microsecond'));
+    END IF;
     result := ROW('done', old.id, nextval('version_seq'), old.last_modified, old.is_null, false, 0, 0, 0
                  )::commit_outcome;
     -- Between regions, the later change of tags or ACL wins.
@@ -282,9 +306,12 @@ BEGIN
         lock_until = CASE WHEN wanted ? 'lock_until' THEN (wanted ->> 'lock_until')::timestamptz
                      ELSE lock_until END,
         lock_hold = coalesce((wanted ->> 'lock_hold')::boolean, lock_hold),
+        hold_changed_at = coalesce((wanted ->> 'hold_changed_at')::timestamptz, hold_changed_at),
+        encryption = coalesce(wanted -> 'encryption', encryption),
         replication = CASE WHEN wanted ? 'replication' THEN wanted ->> 'replication'
                       ELSE replication END
     WHERE id = old.id;
+    PERFORM set_config('objstore.bypass_governance', '', true);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'amend', the_bucket, the_key, result.seq,
         jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', wanted)

@@ -54,7 +54,10 @@ async def written(
     tier = await store.control(tier_named, tier_name)
     await tier.check()
     copy = RemoteCopy(
-        tier_id=tier_name, version_id=version.id, size=version.size, chunk_bytes=remote.CHUNK_BYTES
+        tier_id=tier_name,
+        version_id=version.id,
+        size=version.stored_size,
+        chunk_bytes=remote.CHUNK_BYTES,
     )
     await store.control(copy.save)
     unfinished = RemoteCopy.objects.filter(id=copy.id, state=RemoteCopy.State.WRITING)

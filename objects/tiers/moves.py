@@ -17,7 +17,7 @@ from objects.ingest.draft import Draft
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
-from objects.services.copy import Copied
+from objects.services.version_bodies import StoredBytes
 from objects.services.write import commit_taken
 from objects.store import Store
 from objects.tiers import copies
@@ -35,7 +35,7 @@ async def transition(store: Store, found: Found) -> bool:
         placement = Placement(state.target, bucket.policy_for(state.target))
         return await _store_locally(store, found, placement, event)
     async with (
-        aclosing(Copied(store, found, 0, version.size)) as body,
+        aclosing(StoredBytes(store, found)) as body,
         copies.written(store, state.target, version, body) as copy_id,
     ):
         placement = Placement(
@@ -96,7 +96,7 @@ async def _store_locally(
     bucket, version = subject(found)
     if version.tiering.is_local and version.storage_policy == placement.storage_policy:
         return await commit(store, found, placement, event)
-    async with aclosing(Copied(store, found, 0, version.size)) as body:
+    async with aclosing(StoredBytes(store, found)) as body:
         taken = await store.intake.take(
             body, Draft(), policy=placement.storage_policy, ack=bucket.ack, name=version.id
         )
@@ -114,6 +114,7 @@ def _row(found: Found, placement: Placement, event: str | None) -> Row:
     key = found.question.key
     assert key is not None
     # Not `id`: after a lost reply, the version's existence would pass for the move's success.
-    body = {"bucket_id": bucket.id, "key": key, "version_id": version.id}
+    body: dict[str, Any] = {"bucket_id": bucket.id, "key": key, "version_id": version.id}
+    body["data_key_id"] = version.encryption and version.encryption.id
     before = Placement(version.storage_class, version.storage_policy, version.tiering)
     return Row("move", found, key, body | change(before, placement, event))

@@ -107,6 +107,8 @@ class Importer:
         bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)
         if versioning and not bucket.versioning:
             control.set_versioning(bucket.id, versioning, actor=_ACTOR)
+        if phase == "copy":
+            settings.prepare(self._client, bucket, _ACTOR)
         theirs = versions.listing(self._client, name, after, is_versioned=bool(versioning))
         keys = inventory.by_key(theirs, inventory.entries(bucket.id, after))
         while step := list(islice(keys, KEYS_PER_STEP)):

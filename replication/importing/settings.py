@@ -1,8 +1,9 @@
-"""Carrying over a bucket's policy, lifecycle rules, CORS rules, tags and public access block."""
+"""Carrying over a bucket's policy, lifecycle rules, CORS rules, tags and other settings."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from botocore import xform_name
@@ -13,7 +14,9 @@ from buckets import control
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.cors import CorsConfiguration, CorsRule
 from buckets.configuration.document import Document
+from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
+from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
@@ -24,12 +27,24 @@ Json = dict[str, Any]
 
 # Settings that are reported if the source has them.
 _LEFT_BEHIND = {
-    "object lock": "get_object_lock_configuration",
-    "encryption": "get_bucket_encryption",
     "replication": "get_bucket_replication",
     "notifications": "get_bucket_notification_configuration",
     "website": "get_bucket_website",
 }
+
+
+def prepare(client: Any, bucket: BucketView, actor: str) -> None:
+    """Set what the objects need before they arrive. `carry` reports what fails here."""
+    with suppress(StoreError, ClientError):
+        answer = read(client, "get_object_lock_configuration", bucket.name)
+        is_enabled = answer.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled")
+        if is_enabled and not bucket.object_lock:
+            control.set_object_lock(bucket.id, None, actor=actor)
+    with suppress(StoreError, ClientError):
+        answer = read(client, "get_bucket_encryption", bucket.name)
+        default = _encryption(answer) if answer else None
+        if default and default.KIND not in bucket.documents:
+            control.configure(bucket.id, default, actor=actor)
 
 
 def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, str]]:
@@ -42,13 +57,16 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
     for name, (operation, convert) in _CARRIED.items():
         try:
             if answer := read(client, operation, bucket.name):
-                document = convert(answer, bucket.name)
+                if (document := convert(answer, bucket.name)) is None:
+                    continue
                 if document.KIND not in bucket.documents:
                     is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
                     if is_public and "public access block" in left_out:
                         left_out[name] = "It is public, and the public access block was left out."
-                    elif name in ("policy", "lifecycle") and own_objects.exists():
+                    elif name in ("policy", "lifecycle", "object lock") and own_objects.exists():
                         left_out[name] = "It would also apply to objects that were written here."
+                    elif isinstance(document, DefaultRetention):
+                        control.set_object_lock(bucket.id, document, actor=actor)
                     else:
                         control.configure(bucket.id, document, actor=actor)
                 elif bucket.documents[document.KIND] != document.dumps():
@@ -120,8 +138,21 @@ def _lifecycle_rule(number: int, rule: Json) -> LifecycleRule:
     )
 
 
+def _encryption(given: Json) -> BucketEncryption | None:
+    rules = given.get("ServerSideEncryptionConfiguration", {}).get("Rules") or [{}]
+    default = rules[0].get("ApplyServerSideEncryptionByDefault")
+    if not default:
+        return None
+    return BucketEncryption(default["SSEAlgorithm"], default.get("KMSMasterKeyID") or None)
+
+
+def _default_retention(given: Json) -> DefaultRetention | None:
+    default = given.get("ObjectLockConfiguration", {}).get("Rule", {}).get("DefaultRetention")
+    return DefaultRetention(**_snake_case(default)) if default else None
+
+
 # The public access block comes first, so that the policy is never more public than it was.
-_CARRIED: dict[str, tuple[str, Callable[[Json, str], Document]]] = {
+_CARRIED: dict[str, tuple[str, Callable[[Json, str], Document | None]]] = {
     "public access block": (
         "get_public_access_block",
         lambda given, _: PublicAccessBlock(**_snake_case(given["PublicAccessBlockConfiguration"])),
@@ -130,6 +161,8 @@ _CARRIED: dict[str, tuple[str, Callable[[Json, str], Document]]] = {
         "get_bucket_policy",
         lambda given, bucket: BucketPolicy.loads(given["Policy"], bucket),
     ),
+    "encryption": ("get_bucket_encryption", lambda given, _: _encryption(given)),
+    "object lock": ("get_object_lock_configuration", lambda given, _: _default_retention(given)),
     "tags": ("get_bucket_tagging", lambda given, _: BucketTags(_tags(given["TagSet"]))),
     "CORS": (
         "get_bucket_cors",

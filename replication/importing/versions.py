@@ -21,7 +21,7 @@ from objects.services import tagging
 from objects.store import Store
 from objects.validation import STORED_HEADERS
 from replication import receive, remotes
-from replication.manifest import Manifest
+from replication.manifest import Encryption, Manifest, ObjectLock
 from tenants.principal import SYSTEM
 
 _META = "x-amz-meta-"
@@ -119,6 +119,9 @@ async def copy(
         manifest.metadata = {
             n.removeprefix(_META): v for n, v in headers.items() if n.startswith(_META)
         }
+        if "ServerSideEncryption" in response:
+            manifest.encryption = Encryption(mode="AES256")
+        manifest.lock = _lock(response)
         is_md5 = (
             re.fullmatch("[0-9a-f]{32}", version.etag) and "ServerSideEncryption" not in response
         )
@@ -132,6 +135,14 @@ async def copy(
                 status=None,
                 md5=bytes.fromhex(version.etag) if is_md5 else None,
             )
+
+
+def _lock(response: dict[str, Any]) -> ObjectLock | None:
+    is_held = response.get("ObjectLockLegalHoldStatus") == "ON"
+    mode, until = response.get("ObjectLockMode"), response.get("ObjectLockRetainUntilDate")
+    if mode and until:
+        return ObjectLock(lock_mode=mode, lock_until=until, lock_hold=is_held)
+    return ObjectLock(lock_hold=True) if is_held else None
 
 
 async def _retag(store: Store, bucket: BucketView, key: str, manifest: Manifest) -> None:

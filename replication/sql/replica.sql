@@ -25,6 +25,39 @@ BEGIN
 END
 $$;
 
+-- Apply the lock of a version's other copy. The later change of the legal hold wins; a retention in force
+-- only gets longer or stricter. The caller holds the key's lock.
+CREATE OR REPLACE FUNCTION merge_lock(old version, sent version) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    merged version := old;
+BEGIN
+    IF sent.hold_changed_at > coalesce(old.hold_changed_at, '-infinity') THEN
+        merged.lock_hold := sent.lock_hold;
+        merged.hold_changed_at := sent.hold_changed_at;
+    END IF;
+    IF sent.lock_until > clock_timestamp() THEN
+        merged.lock_until := greatest(old.lock_until, sent.lock_until);
+        IF (old.lock_mode = 'COMPLIANCE' AND old.lock_until > clock_timestamp()) IS NOT TRUE THEN
+            merged.lock_mode := sent.lock_mode;
+        END IF;
+    END IF;
+    IF old.is_marker OR merged IS NOT DISTINCT FROM old THEN
+        RETURN;
+    END IF;
+    -- The guard counts the step from governance to compliance as a bypass.
+    PERFORM set_config('objstore.bypass_governance', 'on', true);
+    UPDATE version SET (lock_mode, lock_until, lock_hold, hold_changed_at) = (
+        merged.lock_mode, merged.lock_until, merged.lock_hold, merged.hold_changed_at)
+    WHERE id = old.id;
+    PERFORM set_config('objstore.bypass_governance', '', true);
+    INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
+        'amend', old.bucket_id, old.key, nextval('version_seq'),
+        jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', jsonb_build_object(
+            'lock_mode', merged.lock_mode, 'lock_until', merged.lock_until,
+            'lock_hold', merged.lock_hold, 'hold_changed_at', merged.hold_changed_at)));
+END
+$$;
+
 -- A key's versions from a second on, newest first. Times never fall as versions get newer.
 CREATE OR REPLACE FUNCTION versions_since(the_bucket uuid, the_key text, second timestamptz)
 RETURNS SETOF version LANGUAGE plpgsql AS $$
@@ -99,7 +132,7 @@ BEGIN
 END
 $$;
 
--- One row of commit_versions. `body`: the version's columns, identity, extents, force, and
+-- One row of commit_versions. `body`: the version's columns, identity, extents, force, lock, and
 -- action (put, amend or delete). Repeating it changes nothing.
 CREATE OR REPLACE FUNCTION commit_replica(body jsonb, versioning text, moment timestamptz)
 RETURNS commit_outcome LANGUAGE plpgsql AS $$
@@ -128,6 +161,7 @@ BEGIN
             PERFORM revise_version(old, jsonb_build_object(
                 'tags', made.tags, 'acl', made.acl, 'amended_at', made.amended_at));
         END IF;
+        PERFORM merge_lock(old, jsonb_populate_record(NULL::version, body -> 'lock'));
         RETURN result;
     END IF;
     IF body ->> 'action' = 'amend' THEN

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import hashlib
 import re
 from collections.abc import AsyncIterator, Mapping
 from html import unescape
@@ -11,7 +13,7 @@ from urllib.parse import quote, urlencode
 import aiohttp
 from yarl import URL
 
-from core.errors import NoSuchKey, StoreError
+from core.errors import NoSuchKey, NoSuchObjectLockConfiguration, StoreError
 from core.signing.sigv4 import UNSIGNED
 from core.signing.sigv4_client import Signer
 from replication.models import Remote
@@ -73,6 +75,11 @@ class HttpTarget(Target):
         _check(response.status, document)
         return response.headers, document
 
+    async def put_document(self, key: str, query: Mapping[str, str], document: str) -> None:
+        body = document.encode()
+        headers = {"content-md5": base64.b64encode(hashlib.md5(body).digest()).decode()}
+        await self.request("PUT", key, query, headers, body)
+
     async def close(self) -> None:
         if self._session is not None:
             await self._session.close()
@@ -103,4 +110,10 @@ def _check(status: int, document: bytes) -> None:
     reason = f"The remote answered {status} {code}: {xml_value(document, 'Message')}"[:500]
     if code in ("NoSuchKey", "NoSuchVersion"):
         raise NoSuchKey(reason)
-    raise (Unavailable if status in _OUTAGE_STATUSES or code in _OUTAGE_CODES else Refused)(reason)
+    if code == NoSuchObjectLockConfiguration.code:
+        raise NoSuchObjectLockConfiguration(reason)
+    # One key's provider being down must not hold up the objects under other keys.
+    is_outage = (status in _OUTAGE_STATUSES or code in _OUTAGE_CODES) and not code.startswith(
+        "KMS."
+    )
+    raise (Unavailable if is_outage else Refused)(reason)

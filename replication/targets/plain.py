@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import hashlib
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import suppress
@@ -18,6 +17,7 @@ from replication import remotes
 from replication.inventory import Entry
 from replication.manifest import Manifest
 from replication.models import Link, Remote
+from replication.targets import plain_protection
 from replication.targets.base import Refused, Unavailable
 from replication.targets.http import HttpTarget, xml_value
 
@@ -66,6 +66,11 @@ class PlainTarget(HttpTarget):
             await self._lanes.fetch(
                 MISC, _REMEMBER, (*this, "" if remote_id == "null" else remote_id), writes=True
             )
+            version = {} if remote_id == "null" else {"versionId": remote_id}
+        elif sent is None:
+            return
+        if manifest.lock is not None:
+            await plain_protection.apply_lock(self, key, version, manifest.lock)
 
     def entries(self, after: str) -> Iterator[Entry]:
         pages = remotes.client(self._remote).get_paginator("list_objects_v2")
@@ -85,6 +90,7 @@ class PlainTarget(HttpTarget):
         if manifest.is_marker:
             return (await self.request("DELETE", key, {}))[0]
         headers = manifest.headers | {f"x-amz-meta-{n}": v for n, v in manifest.metadata.items()}
+        headers |= plain_protection.encryption_headers(manifest.encryption)
         if manifest.tags:
             headers["x-amz-tagging"] = urlencode(manifest.tags, quote_via=quote)
         if manifest.storage_class != "STANDARD":
@@ -129,9 +135,8 @@ class PlainTarget(HttpTarget):
         listed = "".join(
             f"<Tag><Key>{escape(k)}</Key><Value>{escape(v)}</Value></Tag>" for k, v in tags.items()
         )
-        body = f"<Tagging><TagSet>{listed}</TagSet></Tagging>".encode()
-        headers = {"content-md5": base64.b64encode(hashlib.md5(body).digest()).decode()}
-        await self.request("PUT", key, version | {"tagging": ""}, headers, body)
+        document = f"<Tagging><TagSet>{listed}</TagSet></Tagging>"
+        await self.put_document(key, version | {"tagging": ""}, document)
 
 
 class _Parts:

@@ -15,6 +15,7 @@ from buckets.models import FAST, STRICT, Bucket
 from core.config import config
 from core.errors import InvalidLocationConstraint
 from core.names import check_bucket_name
+from objects.locking.service import authorize_locked_bucket
 from objects.services import buckets
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
@@ -37,6 +38,7 @@ class NewBucketSerializer(Shape):
     acl = serializers.ChoiceField(list(CANNED), required=False)
     ownership = serializers.ChoiceField(OWNERSHIPS, required=False)
     tags = serializers.DictField(child=Text(allow_blank=True), required=False)
+    object_lock = serializers.BooleanField(default=False, help_text="Also enables versioning.")
     storage_policy = serializers.CharField(
         required=False, max_length=48, help_text="For operators."
     )
@@ -88,7 +90,9 @@ class BucketView(DataView):
             documents.append(OwnershipControls(given["ownership"]))
         if given.get("tags"):
             documents.append(BucketTags(given["tags"]))
-        created = buckets.create(found, documents, **storage)
+        if given["object_lock"]:
+            authorize_locked_bucket(found, client)
+        created = buckets.create(found, documents, object_lock=given["object_lock"], **storage)
         return Response(BucketSerializer(created).data, status=200 if found.bucket else 201)
 
     @extend_schema(responses={204: None})

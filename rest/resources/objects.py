@@ -21,7 +21,11 @@ from objects import authorization
 from objects.access.absence import absence_error
 from objects.access.ownership import effective_acl, foreign_owner
 from objects.conditions import READ_HEADERS, judge_read, still_applies
+from objects.encryption import headers as sse
+from objects.encryption.data_keys import check_customer_key
 from objects.ingest.draft import Conditions
+from objects.locking.service import authorize_bypass, visible_lock
+from objects.locking.state import BYPASS
 from objects.metadata.found import Found, VersionView
 from objects.services import delete, history, read, tagging, write
 from objects.store import Store
@@ -61,10 +65,13 @@ def _headers(*names: str) -> list[OpenApiParameter]:
     return [OpenApiParameter(name, location="header") for name in sorted(names)]
 
 
-_READ_PARAMETERS: list[Any] = [ReadQuery, *_headers("range", "if-range", *READ_HEADERS)]
+_READ_PARAMETERS: list[Any] = [
+    ReadQuery,
+    *_headers("range", "if-range", *READ_HEADERS, *sse.CUSTOMER),
+]
 
 
-class _ExistingObjectView(DataView):
+class ExistingObjectView(DataView):
     def find(
         self,
         action: str,
@@ -73,6 +80,7 @@ class _ExistingObjectView(DataView):
         *,
         headers: Mapping[str, str] | None = None,
         tags: Mapping[str, str] | None = None,
+        has_version_action: bool = True,
     ) -> tuple[Found, VersionView]:
         """Authorize an action on the version that the query selects, which must exist."""
         query = self.query(ReadQuery if action == "s3:GetObject" else VersionQuery)
@@ -81,7 +89,9 @@ class _ExistingObjectView(DataView):
         version_id = query.get("versionId")
         client = self.client(headers=headers, query=query)
         found = self.authorize(
-            action.replace("Object", "ObjectVersion") if version_id else action,
+            action.replace("Object", "ObjectVersion")
+            if version_id and has_version_action
+            else action,
             bucket,
             key,
             version_id=version_id,
@@ -95,7 +105,7 @@ class _ExistingObjectView(DataView):
 
 
 @route("buckets/<str:bucket>/objects/<key:key>")
-class ObjectView(_ExistingObjectView):
+class ObjectView(ExistingObjectView):
     streams_body = True
 
     @extend_schema(
@@ -104,12 +114,17 @@ class ObjectView(_ExistingObjectView):
     def get(self, request: Request, bucket: str, key: str) -> HttpResponseBase:
         """Download an object or a range of it. HEAD returns only the headers."""
         sent = transfers.headers_of(request)
-        conditions = {name: sent[name] for name in sent.keys() & READ_HEADERS}
+        conditions = {name: sent[name] for name in sent.keys() & {*READ_HEADERS, *sse.CUSTOMER}}
         found, version = self.find("s3:GetObject", bucket, key, headers=conditions)
+        client = self.client(headers=conditions)
+        customer_key = sse.customer_key(client)
+        check_customer_key(version.encryption, customer_key)
         etag, modified = version.etag, version.last_modified
         repeated = tuple(cache_headers(version).items())
         judge_read(sent, etag=etag, last_modified=modified, now=clock.now(), repeated=repeated)
         status, headers, part = 200, describe(version), None
+        headers |= sse.describe(version.encryption, customer_key)
+        headers |= visible_lock(found, client).headers()
         if still_applies(sent.get("if-range", f'"{etag}"'), etag=etag, last_modified=modified):
             part = parse_range(sent.get("range"), version.size)
         if part is not None:
@@ -118,7 +133,7 @@ class ObjectView(_ExistingObjectView):
             headers["content-length"] = str(len(part))
         if request.method == "HEAD":
             return HttpResponse(status=status, headers=headers)
-        reading = call(read.open, found, part)
+        reading = call(read.open, found, part, customer_key)
         if reading.whole is not None:
             return HttpResponse(bytes(reading.whole), status=status, headers=headers)
         return transfers.Download(reading, status=status, headers=headers)
@@ -132,7 +147,8 @@ class ObjectView(_ExistingObjectView):
         """Store the request's body. `x-amz-meta-NAME` headers become the object's metadata."""
         self.query(Shape)
         sent = transfers.headers_of(request)
-        client, draft = self.client(headers=options_of(sent, PUT_OPTIONS)), draft_of(sent)
+        client = self.client(headers=options_of(sent, PUT_OPTIONS))
+        draft = draft_of(sent, client)
         found = self.authorize("s3:PutObject", bucket, key, client=client, tags=draft.tags)
         authorization.require_for_draft(found, client, key, draft)
         check_object(key, draft)
@@ -141,20 +157,22 @@ class ObjectView(_ExistingObjectView):
             written = await write.put(store, found, key, body, draft)
             stored = {"bucket": bucket, "key": key, "size": body.length, **asdict(written)}
             headers = {"ETag": f'"{written.etag}"'}
+            headers |= sse.describe(written.encryption, draft.customer_key)
             return JsonResponse(StoredObjectSerializer(stored).data, headers=headers)
 
         return transfers.receive(request, store_body)
 
-    @extend_schema(parameters=[VersionQuery, *_headers("if-match")], responses={204: None})
+    @extend_schema(parameters=[VersionQuery, *_headers("if-match", BYPASS)], responses={204: None})
     def delete(self, request: Request, bucket: str, key: str) -> Response:
         """Delete an object, or one of its versions for good."""
         version_id = self.query(VersionQuery).get("versionId")
-        options = options_of(transfers.headers_of(request), ["if-match"])
+        options = options_of(transfers.headers_of(request), ["if-match", BYPASS])
         action = "s3:DeleteObjectVersion" if version_id else "s3:DeleteObject"
         client = self.client(headers=options)
         found = self.authorize(action, bucket, key, version_id=version_id, client=client)
         conditions = Conditions(if_match=options.get("if-match"))
-        deleted = call(delete.delete, found, key, version_id, conditions)
+        bypass = version_id is not None and authorize_bypass(found, client, key)
+        deleted = call(delete.delete, found, key, version_id, conditions, bypass_governance=bypass)
         headers = {"x-amz-delete-marker": "true"} if deleted.is_marker else {}
         if deleted.version_id:
             headers["x-amz-version-id"] = deleted.version_id
@@ -163,7 +181,7 @@ class ObjectView(_ExistingObjectView):
 
 @route("buckets/<str:bucket>/object-tags/<key:key>")
 @extend_schema(parameters=[VersionQuery])
-class ObjectTagsView(_ExistingObjectView):
+class ObjectTagsView(ExistingObjectView):
     @extend_schema(responses=TagsSerializer)
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Read an object's tags."""
@@ -188,7 +206,7 @@ class ObjectTagsView(_ExistingObjectView):
 
 @route("buckets/<str:bucket>/object-acl/<key:key>")
 @extend_schema(parameters=[VersionQuery])
-class ObjectAclView(_ExistingObjectView):
+class ObjectAclView(ExistingObjectView):
     @extend_schema(responses=AclSerializer)
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Read an object's ACL."""

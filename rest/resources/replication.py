@@ -29,6 +29,9 @@ class ReplicationRuleSerializer(Shape):
     prefix = Text(required=False, allow_null=True, allow_blank=True)
     tags = serializers.DictField(child=Text(allow_blank=True), required=False)
     storage_class = serializers.CharField(required=False, allow_null=True)
+    kms_key_id = serializers.CharField(
+        required=False, allow_null=True, help_text="The destination's key for SSE-KMS objects."
+    )
     delete_markers = serializers.BooleanField(default=False)
     version_deletes = serializers.BooleanField(default=False)
     existing_objects = serializers.BooleanField(default=False)

@@ -23,6 +23,16 @@ from objects.metadata.found import Found, Question
 from s3.wire import Call, Operation
 
 _OF_INITIATOR = frozenset({"AbortMultipartUpload", "ListParts"})
+# Their condition keys come from the body, or from the upload.
+_CONDITIONAL = frozenset(
+    [
+        "PutObjectRetention",
+        "PutObjectLegalHold",
+        "UploadPart",
+        "UploadPartCopy",
+        "CompleteMultipartUpload",
+    ]
+)
 _OWNER = "x-amz-expected-bucket-owner"
 _DIGITS = 9  # more than a small body's length has
 
@@ -87,7 +97,7 @@ def _is_left_to_handler(operation: Operation, call: Call, found: Found, bucket: 
     if operation.name == "DeleteObjects":
         is_shared = configuration.policy is not None or configuration.acl.grants_beyond()
         return is_shared or (caller is not None and caller.tenant_id == bucket.tenant_id)
-    if operation.name == "PutObjectTagging":
+    if operation.name == "PutObjectTagging" or (operation.name in _CONDITIONAL and caller):
         limit = caller.session.policy if caller and caller.session else None
         policies = (configuration.policy, caller.policy if caller else None, limit)
         return any(policy is not None and policy.has_conditions for policy in policies)

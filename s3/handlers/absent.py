@@ -6,7 +6,7 @@ effect is refused when it is sent, and reported as absent when it is asked for.
 
 from collections.abc import Callable
 
-from core.errors import InvalidRequest, MethodNotAllowed, OperationNotImplemented, StoreError
+from core.errors import MethodNotAllowed, OperationNotImplemented, StoreError
 from objects.store import Store
 from s3.shapes import xml
 from s3.wire import Call, Reply, xml_reply
@@ -47,15 +47,10 @@ def _refuse(call: Call) -> Reply:
     raise OperationNotImplemented(method=call.method)
 
 
-def _no_lock(call: Call) -> Reply:
-    raise InvalidRequest("Bucket is missing Object Lock Configuration", bucket_name=call.bucket)
-
-
 def _no_torrent(call: Call) -> Reply:
     raise MethodNotAllowed(method=call.method, resource_type="TORRENT")
 
 
 not_implemented = StandIn("501 NotImplemented", _refuse)
 no_content = StandIn("204, nothing was configured", lambda call: Reply(204, body=None))
-without_object_lock = StandIn("400 InvalidRequest: no bucket has object lock", _no_lock)
 torrent = StandIn("405 MethodNotAllowed", _no_torrent)

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument, InvalidRequest
 from objects.conditions import told_date
+from objects.encryption import headers as sse
+from objects.encryption.data_keys import check_customer_key
 from objects.store import Store
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing
@@ -31,6 +33,7 @@ async def get_object_attributes(call: Call, store: Store) -> Reply:
     """GET ?attributes."""
     asked = _asked(call)
     version = existing(call)
+    check_customer_key(version.encryption, sse.key_of_read(call))
     headers: list[Header] = [
         (b"last-modified", told_date(version.last_modified).encode()),
         *version_header(bucket_of(call), version.wire_id),

@@ -7,11 +7,12 @@ from buckets.configuration.document import Document
 from buckets.configuration.tags import BucketTags
 from core.config import config
 from core.errors import (
+    InvalidArgument,
     InvalidLocationConstraint,
-    OperationNotImplemented,
     OwnershipControlsNotFoundError,
 )
 from core.names import check_bucket_name
+from objects.locking.service import authorize_locked_bucket
 from objects.services import buckets as bucket_service
 from objects.store import Store
 from s3.handlers import acl
@@ -27,8 +28,11 @@ _OWNERSHIP = "x-amz-object-ownership"
 async def create_bucket(call: Call, store: Store) -> Reply:
     """PUT bucket. To create one's own bucket again changes nothing; `409` if it should have."""
     name = check_bucket_name(str(call.bucket))
-    if call.headers.get(_OBJECT_LOCK, "false").lower() != "false":
-        raise OperationNotImplemented(header=_OBJECT_LOCK)
+    lock = call.headers.get(_OBJECT_LOCK, "false").lower()
+    if lock not in ("true", "false"):
+        raise InvalidArgument(f"{_OBJECT_LOCK} is true or false.", argument_name=_OBJECT_LOCK)
+    if lock == "true":
+        authorize_locked_bucket(call.found, call)
     documents: list[Document] = []
     if given := await acl.acl_from_headers(call, store):
         documents.append(given)
@@ -39,7 +43,7 @@ async def create_bucket(call: Call, store: Store) -> Reply:
         documents.append(BucketTags(dict(asked.tags)))
     if asked.location not in (None, "", config().s3.region):
         raise InvalidLocationConstraint(location_constraint=asked.location)
-    await store.control(bucket_service.create, call.found, documents)
+    await store.control(bucket_service.create, call.found, documents, object_lock=lock == "true")
     return Reply(200, [header(b"location", f"/{name}")])
 
 

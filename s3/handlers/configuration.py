@@ -11,6 +11,7 @@ from typing import Generic
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.bucket import D
 from buckets.configuration.cors import CorsConfiguration
+from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from core.errors import (
     MalformedPolicy,
@@ -18,13 +19,14 @@ from core.errors import (
     NoSuchCORSConfiguration,
     NoSuchLifecycleConfiguration,
     NoSuchPublicAccessBlockConfiguration,
+    ServerSideEncryptionConfigurationNotFoundError,
     StoreError,
 )
 from objects.services import buckets as bucket_service
 from objects.store import Store
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_of
-from s3.shapes import access, lifecycle, xml
+from s3.shapes import access, encryption, lifecycle, xml
 from s3.wire import XML, Call, Header, Reply, xml_reply
 
 
@@ -94,4 +96,10 @@ LIFECYCLE = Subresource(
     lambda body, _: lifecycle.parse_lifecycle(body),
     lifecycle.lifecycle_result,
     NoSuchLifecycleConfiguration,
+)
+ENCRYPTION = Subresource(
+    BucketEncryption,
+    lambda body, _: encryption.parse_encryption(body),
+    encryption.encryption_result,
+    ServerSideEncryptionConfigurationNotFoundError,
 )

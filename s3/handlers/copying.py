@@ -21,17 +21,20 @@ from core.hashing import checksums
 from core.names import check_key, is_bucket_name
 from core.ranges import ByteRange
 from objects import authorization
+from objects.access.uploads import require_on_parts
 from objects.conditions import SOURCE_HEADERS, judge_source
+from objects.encryption import data_keys
+from objects.encryption import headers as sse
 from objects.ingest.draft import Draft
 from objects.metadata.found import Question
 from objects.services import copy
 from objects.services.write import policy_of_new
 from objects.store import Store
 from s3.handlers import drafts
-from s3.handlers.described import new_version_header
+from s3.handlers.described import encryption_headers, new_version_header
 from s3.handlers.expiration import expiration_header
 from s3.handlers.parts import part_number
-from s3.request.subject import key_of
+from s3.request.subject import bucket_of, key_of
 from s3.shapes.copying import copy_object_result, copy_part_result
 from s3.wire import Call, Header, Reply, xml_reply
 
@@ -39,7 +42,6 @@ if TYPE_CHECKING:
     from objects.metadata.found import Found, VersionView
 
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
-_SOURCE_ENCRYPTION = "x-amz-copy-source-server-side-encryption"
 _REDIRECT = "x-amz-website-redirect-location"
 _DIRECTIVES = ("COPY", "REPLACE")
 
@@ -92,7 +94,7 @@ async def copy_object(call: Call, store: Store) -> Reply:
     await drafts.authorized(call, store, asked.draft)
     policy_of_new(call.found, asked.draft.storage_class)  # refused before a missing source is
     found, version = await _look(call, store, source)
-    draft = _draft(call, source, found, version, asked)
+    draft = _draft(call, store, source, found, version, asked)
     authorization.require_for_draft(call.found, call, key_of(call), draft)
     # The tags that the copy really gets need not be those of the x-amz-tagging header.
     authorization.require(call.found, call, "s3:PutObject", call.key, tags=draft.tags)
@@ -103,6 +105,7 @@ async def copy_object(call: Call, store: Store) -> Reply:
         key_of(call),
         draft,
         checksum_algorithm=asked.algorithm,
+        source_key=sse.customer_key(call, sse.COPY_SOURCE_CUSTOMER),
     )
     stored = written.checksums
     document = copy_object_result(
@@ -115,18 +118,28 @@ async def copy_object(call: Call, store: Store) -> Reply:
         document,
         headers=new_version_header(written.version_id)
         + _source_version(found)
+        + encryption_headers(written.encryption, draft.customer_key)
         + expiration_header(call, version.size, draft.tags, written.last_modified),
     )
 
 
 async def upload_part_copy(call: Call, store: Store) -> Reply:
     """PUT ?partNumber&uploadId with x-amz-copy-source: one part from the source's bytes."""
-    number = part_number(call)
+    await require_on_parts(store, call.found, call, key_of(call), call.query["uploadId"])
+    number, customer_key = part_number(call), sse.customer_key(call)
     drafts.refuse_unkept(call.headers)
     found, version = await _look(call, store, parse_source(call.headers["x-amz-copy-source"]))
     part = _range(call.headers.get("x-amz-copy-source-range"), version.size)
     written = await copy.part_copy(
-        store, found, call.found, key_of(call), call.query["uploadId"], number, part
+        store,
+        found,
+        call.found,
+        key_of(call),
+        call.query["uploadId"],
+        number,
+        part,
+        source_key=sse.customer_key(call, sse.COPY_SOURCE_CUSTOMER),
+        customer_key=customer_key,
     )
     stored = written.checksums
     document = copy_part_result(
@@ -134,13 +147,12 @@ async def upload_part_copy(call: Call, store: Store) -> Reply:
         written.last_modified,
         {stored["algorithm"]: stored["value"]} if stored else {},
     )
-    return xml_reply(document, headers=_source_version(found))
+    headers = encryption_headers(written.encryption, customer_key)
+    return xml_reply(document, headers=_source_version(found) + headers)
 
 
 async def _look(call: Call, store: Store, source: Source) -> tuple[Found, VersionView]:
     """Look the source up, and refuse as S3 does when it is not to be copied."""
-    if any(name.startswith(_SOURCE_ENCRYPTION) for name in call.headers):
-        raise InvalidRequest("The source object was stored without server-side encryption.")
     found = await store.look(
         Question(call.found.question.access_key, source.bucket, source.key, source.version_id, True)
     )
@@ -199,7 +211,9 @@ def _asked(call: Call) -> _Asked:
     )
 
 
-def _draft(call: Call, source: Source, found: Found, version: VersionView, asked: _Asked) -> Draft:
+def _draft(
+    call: Call, store: Store, source: Source, found: Found, version: VersionView, asked: _Asked
+) -> Draft:
     """Draft the copy: what was asked, and of the source what was not."""
     draft = asked.draft
     redirect = draft.headers.get(_REDIRECT)
@@ -211,6 +225,8 @@ def _draft(call: Call, source: Source, found: Found, version: VersionView, asked
         or redirect is not None
         or "x-amz-storage-class" in call.headers
         or draft.storage_class != version.storage_class
+        or version.encryption is not None
+        or data_keys.choose(store, bucket_of(call), draft.encryption) is not None
     )
     if is_same and not changes:
         raise InvalidRequest(

@@ -6,6 +6,7 @@ from core.errors import StoreError
 from core.names import check_key
 from objects import authorization
 from objects.ingest.draft import Conditions
+from objects.locking.service import authorize_bypass
 from objects.services import delete
 from objects.services.delete import Entry
 from objects.store import Store
@@ -17,38 +18,36 @@ from s3.wire import Call, Reply, xml_reply
 async def delete_objects(call: Call, store: Store) -> Reply:
     """POST ?delete: remove what may be removed and say per key what became of it."""
     asked = await parsed(parse_delete, await read_document(call, must_be_checked=True))
-    refusals = [_refusal(call, entry) for entry in asked.entries]
-    allowed = [
-        _entry(entry)
-        for entry, refusal in zip(asked.entries, refusals, strict=True)
-        if refusal is None
-    ]
+    checked = [_authorized(call, entry) for entry in asked.entries]
+    allowed = [one for one in checked if isinstance(one, Entry)]
     outcomes = iter(await delete.delete_many(store, call.found, allowed))
     rows = [
-        _row(entry, refusal or next(outcomes))
-        for entry, refusal in zip(asked.entries, refusals, strict=True)
+        _row(entry, next(outcomes) if isinstance(one, Entry) else one)
+        for entry, one in zip(asked.entries, checked, strict=True)
     ]
     return xml_reply(delete_result(rows, quiet=asked.quiet))
 
 
-def _refusal(call: Call, entry: DeleteEntry) -> StoreError | None:
+def _authorized(call: Call, entry: DeleteEntry) -> Entry | StoreError:
     try:
         overrides = {"s3:versionid": entry.version_id}
         authorization.require(call.found, call, _action(entry), entry.key, overrides=overrides)
         check_key(entry.key)
+        bypass = bool(entry.version_id) and authorize_bypass(call.found, call, entry.key)
     except StoreError as error:
         return error
-    return None
+    return _entry(entry, bypass)
 
 
 def _action(entry: DeleteEntry | Entry) -> str:
     return "s3:DeleteObjectVersion" if entry.version_id else "s3:DeleteObject"
 
 
-def _entry(entry: DeleteEntry) -> Entry:
+def _entry(entry: DeleteEntry, bypass_governance: bool) -> Entry:
     return Entry(
         key=entry.key,
         version_id=entry.version_id,
+        bypass_governance=bypass_governance,
         conditions=Conditions(
             if_match=entry.etag,
             if_match_size=entry.size,

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 
 from core.ranges import ByteRange
 from objects.conditions import told_date
+from objects.encryption import headers as sse
+from objects.encryption.envelope import EncryptionRequest, Envelope
 from objects.validation import STORED_HEADERS
 from s3.wire import Header, header
 
@@ -35,6 +37,14 @@ def new_version_header(wire_id: str | None) -> list[Header]:
     if wire_id is None or wire_id == "null":
         return []
     return [(b"x-amz-version-id", wire_id.encode())]
+
+
+def encryption_headers(
+    envelope: Envelope | EncryptionRequest | None, customer_key: bytes | None
+) -> list[Header]:
+    if envelope is None:
+        return []
+    return [header(n.encode(), value) for n, value in sse.describe(envelope, customer_key).items()]
 
 
 def described(version: VersionView, bucket: BucketView) -> list[Header]:

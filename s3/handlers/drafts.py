@@ -14,12 +14,15 @@ from datetime import datetime
 
 from core.errors import (
     InvalidArgument,
-    InvalidRequest,
     OperationNotImplemented,
 )
 from objects import authorization
 from objects.conditions import parse_http_date
+from objects.encryption import headers as sse
+from objects.encryption.envelope import SSE_C, EncryptionRequest
 from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft
+from objects.locking.state import HEADERS as LOCK_HEADERS
+from objects.locking.state import Lock
 from objects.store import Store
 from objects.validation import (
     check_metadata,
@@ -67,8 +70,8 @@ def stored_headers(headers: Mapping[str, str]) -> tuple[dict[str, str], dict[str
         if name.startswith("x-amz-"):
             if name.startswith(_META):
                 metadata[name[11:]] = value
-            elif name.startswith(_UNKEPT):
-                _refuse(name)
+            elif name.startswith(_CHECKED):
+                _refuse_unknown(name)
             elif name in SYSTEM_HEADERS:
                 system[name] = value
         elif name in SYSTEM_HEADERS and value:
@@ -83,21 +86,21 @@ def stored_headers(headers: Mapping[str, str]) -> tuple[dict[str, str], dict[str
 def refuse_unkept(headers: Mapping[str, str]) -> None:
     """Refuse headers that ask for what this store does not do."""
     for name in headers:
-        if name.startswith(_UNKEPT):
-            _refuse(name)
+        if name.startswith(_CHECKED):
+            _refuse_unknown(name)
 
 
-_UNKEPT = (
+_KNOWN = sse.ALL | LOCK_HEADERS
+_CHECKED = (
     "x-amz-server-side-encryption",
     "x-amz-object-lock-",
     "x-amz-write-offset-bytes",
 )
 
 
-def _refuse(name: str) -> None:
-    if name.startswith("x-amz-object-lock-"):
-        raise InvalidRequest("Bucket is missing Object Lock Configuration")
-    raise OperationNotImplemented(header=name)
+def _refuse_unknown(name: str) -> None:
+    if name not in _KNOWN:
+        raise OperationNotImplemented(header=name)
 
 
 def _unchunk(system: dict[str, str]) -> None:
@@ -173,6 +176,8 @@ def put_draft(call: Call) -> Draft:
         sha256=call.payload_sha256,
         checksum=checksum_claim(headers),
         conditions=conditions(headers),
+        encryption=sse.parse_request(call),
+        lock=Lock.from_headers(headers),
     )
 
 
@@ -206,6 +211,8 @@ def bodiless(
         sha256=None,
         checksum=None,
         conditions=conditions,
+        encryption=sse.parse_request(call),
+        lock=Lock.from_headers(call.headers),
     )
 
 
@@ -213,6 +220,7 @@ def part_draft(call: Call) -> Draft:
     """Read what an UploadPart says of its bytes."""
     headers = call.headers
     refuse_unkept(headers)
+    key = sse.customer_key(call)  # the upload has decided the rest of the encryption
     return Draft(
         headers={},
         metadata={},
@@ -223,4 +231,5 @@ def part_draft(call: Call) -> Draft:
         sha256=call.payload_sha256,
         checksum=checksum_claim(headers),
         conditions=UNCONDITIONAL,
+        encryption=None if key is None else EncryptionRequest(SSE_C, customer_key=key),
     )

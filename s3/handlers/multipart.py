@@ -6,11 +6,14 @@ from core.errors import InvalidArgument, InvalidRequest
 from core.hashing import checksums
 from core.names import is_hex
 from objects import authorization
+from objects.access.uploads import require_on_parts
+from objects.encryption import data_keys
+from objects.encryption import headers as sse
 from objects.services import multipart, owners, uploads
 from objects.services.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from s3.handlers import drafts
-from s3.handlers.described import new_version_header
+from s3.handlers.described import encryption_headers, new_version_header
 from s3.request.bodies import parsed, read_whole
 from s3.request.paging import limit, number
 from s3.request.subject import bucket_of, key_of
@@ -25,17 +28,19 @@ MAX_UPLOADS = 1000
 async def create_multipart_upload(call: Call, store: Store) -> Reply:
     """POST ?uploads: begin an upload that holds everything but the bytes."""
     algorithm, kind = _announced(call)
+    draft = await drafts.authorized(call, store, drafts.upload_draft(call))
     upload_id = await multipart.create(
         store,
         call.found,
         key_of(call),
-        await drafts.authorized(call, store, drafts.upload_draft(call)),
+        draft,
         checksum_algorithm=algorithm,
         checksum_type=kind,
     )
-    headers: list[Header] = []
+    chosen = data_keys.choose(store, bucket_of(call), draft.encryption)
+    headers: list[Header] = encryption_headers(chosen, draft.customer_key)
     if algorithm is not None and kind is not None:
-        headers = [
+        headers += [
             header(b"x-amz-checksum-algorithm", algorithm),
             header(b"x-amz-checksum-type", kind),
         ]
@@ -66,6 +71,8 @@ def _announced(call: Call) -> tuple[str | None, str | None]:
 
 async def complete_multipart_upload(call: Call, store: Store) -> Reply:
     """POST ?uploadId: make the listed parts the latest version of the key."""
+    await require_on_parts(store, call.found, call, key_of(call), call.query["uploadId"])
+    customer_key = sse.customer_key(call)
     parts = await parsed(shapes.parse_complete, await read_whole(call))
     size = call.headers.get("x-amz-mp-object-size")
     kind = call.headers.get("x-amz-checksum-type")
@@ -77,6 +84,7 @@ async def complete_multipart_upload(call: Call, store: Store) -> Reply:
         parts,
         conditions=drafts.conditions(call.headers),
         checksum=_whole_checksum(call),
+        customer_key=customer_key,
         checksum_type=None if kind is None else kind.upper(),
         size=None
         if size is None
@@ -91,7 +99,8 @@ async def complete_multipart_upload(call: Call, store: Store) -> Reply:
         checksums={stored["algorithm"]: stored["value"]} if stored else {},
         checksum_type=stored["type"] if stored else None,
     )
-    return xml_reply(document, headers=new_version_header(written.version_id))
+    headers = encryption_headers(written.encryption, customer_key)
+    return xml_reply(document, headers=new_version_header(written.version_id) + headers)
 
 
 def _whole_checksum(call: Call) -> tuple[str, str] | None:

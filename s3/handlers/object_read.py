@@ -11,9 +11,12 @@ from core import clock
 from core.errors import InvalidPartNumber, InvalidRequest
 from core.ranges import ByteRange, content_range, parse_range
 from objects.conditions import READ_HEADERS, judge_read, still_applies
+from objects.encryption import headers as sse
+from objects.encryption.data_keys import check_customer_key
+from objects.locking.service import visible_lock
 from objects.services import durability, read
 from objects.store import Store
-from s3.handlers.described import checksum_headers, described, repeated_by_304
+from s3.handlers.described import checksum_headers, described, encryption_headers, repeated_by_304
 from s3.handlers.existing import existing
 from s3.handlers.expiration import expiration_header
 from s3.request.subject import bucket_of
@@ -23,17 +26,8 @@ from s3.wire import Call, Header, Reply, check_value
 if TYPE_CHECKING:
     from objects.metadata.found import VersionView
 
-_ENCRYPTION = frozenset(
-    (
-        "x-amz-server-side-encryption",
-        "x-amz-server-side-encryption-aws-kms-key-id",
-        "x-amz-server-side-encryption-customer-algorithm",
-        "x-amz-server-side-encryption-customer-key",
-        "x-amz-server-side-encryption-customer-key-md5",
-    )
-)
 # Headers that make a read anything but plain.
-_SPECIAL = READ_HEADERS | _ENCRYPTION | {"range", "x-amz-checksum-mode"}
+_SPECIAL = READ_HEADERS | sse.ALL | {"range", "x-amz-checksum-mode"}
 _OVERRIDES = {
     f"response-{name}": name.encode()
     for name in (
@@ -53,7 +47,8 @@ async def get_object(call: Call, store: Store) -> Reply:
     status, headers, part = _answer(call, version)
     if part is not None and not len(part):
         return Reply(status, headers, b"")
-    reading = await read.open(store, call.found, part)
+    key = sse.customer_key(call) if version.encryption else None
+    reading = await read.open(store, call.found, part, key)
     length = version.size if part is None else len(part)
     whole = reading.whole
     return Reply(status, headers, reading if whole is None else whole, length)
@@ -80,7 +75,10 @@ def _answer(call: Call, version: VersionView) -> tuple[int, list[Header], ByteRa
     headers.append((b"x-objstore-durability", kept.encode()))
     if version.is_latest:
         headers += expiration_header(call, version.size, version.tags, version.last_modified)
-    if not call.query and call.headers.keys().isdisjoint(_SPECIAL):
+    if bucket_of(call).object_lock:
+        lock = visible_lock(call.found, call).headers()
+        headers += [(name.encode(), value.encode()) for name, value in lock.items()]
+    if not (call.query or version.encryption) and call.headers.keys().isdisjoint(_SPECIAL):
         return 200, headers, None
     return _special(call, version, headers)
 
@@ -88,8 +86,9 @@ def _answer(call: Call, version: VersionView) -> tuple[int, list[Header], ByteRa
 def _special(
     call: Call, version: VersionView, headers: list[Header]
 ) -> tuple[int, list[Header], ByteRange | None]:
-    if not _ENCRYPTION.isdisjoint(call.headers.keys()):
-        raise InvalidRequest("The object was stored without server-side encryption.")
+    key, envelope = sse.key_of_read(call), version.encryption
+    check_customer_key(envelope, key)
+    headers += encryption_headers(envelope, key)
     number = _part_number(call)
     if not READ_HEADERS.isdisjoint(call.headers.keys()):
         judge_read(

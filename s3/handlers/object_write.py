@@ -2,10 +2,11 @@
 
 from collections.abc import Mapping
 
+from objects.locking.service import authorize_bypass
 from objects.services import delete, write
 from objects.store import Store
 from s3.handlers import drafts
-from s3.handlers.described import new_version_header, version_header
+from s3.handlers.described import encryption_headers, new_version_header, version_header
 from s3.handlers.expiration import expiration_header
 from s3.request.subject import bucket_of, key_of
 from s3.wire import Call, Header, Reply
@@ -20,6 +21,7 @@ async def put_object(call: Call, store: Store) -> Reply:
         headers += checksum_echo(written.checksums)
         headers.append((b"x-amz-checksum-type", written.checksums["type"].encode()))
     headers += new_version_header(written.version_id)
+    headers += encryption_headers(written.encryption, draft.customer_key)
     headers += expiration_header(call, call.body.length or 0, draft.tags, written.last_modified)
     return Reply(200, headers)
 
@@ -34,12 +36,15 @@ def checksum_echo(checksum: Mapping[str, str] | None) -> list[Header]:
 
 async def delete_object(call: Call, store: Store) -> Reply:
     """DELETE: remove the version named, or the key's current one."""
+    version_id = call.query.get("versionId")
     deleted = await delete.delete(
         store,
         call.found,
         key_of(call),
-        call.query.get("versionId"),
+        version_id,
         drafts.conditions(call.headers, drafts.OF_DELETES),
+        bypass_governance=version_id is not None
+        and authorize_bypass(call.found, call, key_of(call)),
     )
     headers: list[Header] = []
     if deleted.is_marker:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from objects import authorization
+from objects.access.uploads import require_on_parts
 from objects.services import multipart, owners, uploads
 from objects.store import Store
 from s3.handlers import drafts
+from s3.handlers.described import encryption_headers
 from s3.handlers.object_write import checksum_echo
 from s3.request.paging import limit
 from s3.request.subject import bucket_of, key_of
@@ -24,16 +26,19 @@ def part_number(call: Call) -> int:
 
 async def upload_part(call: Call, store: Store) -> Reply:
     """PUT ?partNumber&uploadId: keep the body as one part; sending a number again replaces it."""
+    await require_on_parts(store, call.found, call, key_of(call), call.query["uploadId"])
+    number, draft = part_number(call), drafts.part_draft(call)
     written = await multipart.upload_part(
         store,
         call.found,
         key_of(call),
         call.query["uploadId"],
-        part_number(call),
+        number,
         call.body,
-        drafts.part_draft(call),
+        draft,
     )
     headers = [(b"etag", f'"{written.etag}"'.encode())]
+    headers += encryption_headers(written.encryption, draft.customer_key)
     return Reply(200, headers + checksum_echo(written.checksums))
 
 

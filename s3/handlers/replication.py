@@ -6,6 +6,7 @@ from buckets.configuration.replication import ReplicationConfiguration
 from core import request_context
 from core.errors import ReplicationConfigurationNotFoundError
 from objects import authorization
+from objects.locking.state import Lock
 from objects.store import Store
 from replication import framing, inventory, links
 from replication.backlog import ORIGIN
@@ -52,6 +53,9 @@ async def put_replica(call: Call, store: Store) -> Reply:
     manifest, content = await framing.decode(call.body, call.headers.get(DIGEST_HEADER, ""))
     if manifest.action == "delete" or manifest.is_marker:
         authorization.require(call.found, call, "s3:ReplicateDelete", call.key)
+    if (sent := manifest.lock) is not None:
+        lock = Lock.from_columns(msgspec.structs.asdict(sent))
+        authorization.require_for_lock(call.found, call, key_of(call), lock)
     if context := request_context.current.get():
         context.origin = ORIGIN
     await receive(store, call.found, key_of(call), manifest, content)

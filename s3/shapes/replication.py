@@ -7,6 +7,8 @@ from s3.shapes.rules import group, number, parse_filter, print_filter, section
 from s3.shapes.xml import Node, element
 
 _MARKERS = "DeleteMarkerReplication"
+_ENCRYPTION = "EncryptionConfiguration"
+_KMS_OBJECTS = "SseKmsEncryptedObjects"
 _EXISTING = "ExistingObjectReplication"
 # Not in AWS's schema; MinIO's clients send it.
 _DELETES = "DeleteReplication"
@@ -34,8 +36,10 @@ def _parsed_rule(node: Node) -> ReplicationRule:
         _DELETES,
     )
     # Lag is always measured, and changes to the tags and ACLs of replicas always replicate.
-    section(node, "SourceSelectionCriteria", "ReplicaModifications")
-    destination = section(node, "Destination", "Bucket", "StorageClass", "Metrics")
+    # So do encrypted objects.
+    section(node, "SourceSelectionCriteria", "ReplicaModifications", _KMS_OBJECTS)
+    destination = section(node, "Destination", "Bucket", "StorageClass", "Metrics", _ENCRYPTION)
+    key_id = section(destination, _ENCRYPTION, "ReplicaKmsKeyID").value("ReplicaKmsKeyID")
     switches = {
         one.name: _is_enabled(one)
         for name in (_MARKERS, _EXISTING, _DELETES)
@@ -47,6 +51,7 @@ def _parsed_rule(node: Node) -> ReplicationRule:
         priority=number(node, "Priority"),
         destination=destination.required("Bucket").strip(),
         storage_class=destination.value("StorageClass") or None,
+        kms_key_id=(key_id or "").strip() or None,
         # As in S3, the older form without <Filter> replicates delete markers.
         delete_markers=switches.get(_MARKERS, node.child("Filter") is None),
         existing_objects=switches.get(_EXISTING, False),
@@ -82,7 +87,11 @@ def _printed_rule(rule: ReplicationRule) -> str:
             "Destination",
             element("Bucket", rule.destination),
             element("StorageClass", rule.storage_class),
+            group(_ENCRYPTION, element("ReplicaKmsKeyID", rule.kms_key_id)),
         ),
+        group("SourceSelectionCriteria", group(_KMS_OBJECTS, _status(True)))
+        if rule.kms_key_id
+        else "",
         group(_MARKERS, _status(rule.delete_markers)) if shows_markers else "",
         group(_EXISTING, _status(True)) if rule.existing_objects else "",
         group(_DELETES, _status(True)) if rule.version_deletes else "",

@@ -16,6 +16,7 @@ FLOORS = [
     ["jobs"],
     ["tenants"],
     ["storage_nodes"],
+    ["kms"],
     ["buckets"],
     ["objects"],
     ["journal"],

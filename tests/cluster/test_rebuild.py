@@ -22,6 +22,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
 
 # One in each zone.
 LOST = ("node-1/drive-1", "node-2/drive-2", "node-3/drive-3")
+SECRET = b"never on a drive. "
 COVERED = """
 SELECT s.snapshot IS NOT NULL
    AND NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id) > (s.xid, s.id))
@@ -66,6 +67,17 @@ class Objects:
         self.parts = [chance.randbytes(100_000), chance.randbytes(10)]
         self.upload = self.client.create_multipart_upload(Bucket="plain", Key="multipart")
         self.etag = self._send(1)
+        self.client.create_bucket(Bucket="protected", ObjectLockEnabledForBucket=True)
+        store.manage("kms", "create", "records")
+        store.manage(
+            "bucket", "set", "protected", "--kms-key=records", "--default-retention=compliance:1d"
+        )
+        for size in (10, 10_000, 100_000):
+            self._put("protected", f"secret-{size}", SECRET * size)
+        self.client.put_object_legal_hold(
+            Bucket="protected", Key="secret-10", LegalHold={"Status": "ON"}
+        )
+        store.manage("kms", "rotate", "records")
 
     def complete(self) -> None:
         """The upload that was open all the while."""
@@ -106,8 +118,12 @@ class Objects:
 
 def test_a_store_without_its_database_and_three_drives_is_rebuilt(store: LocalStore) -> None:
     objects = Objects(store)
+    wait_for(lambda: '"rewrapping": false' in store.manage("kms", "list", "--json"), "the rewrap")
     before = at_rest(store)
     store.kill_everything()
+    assert not [
+        file for file in store.home.rglob("*") if file.is_file() and SECRET in file.read_bytes()
+    ]
     shutil.rmtree(store.home / "postgresql")
     for lost in LOST:
         shutil.rmtree(store.home / "drives" / lost)
@@ -124,6 +140,8 @@ def test_a_store_without_its_database_and_three_drives_is_rebuilt(store: LocalSt
     listed = objects.client.list_object_versions(Bucket="versioned")
     assert {each["Key"] for each in listed["Versions"]} == {"key"}
     assert [each["Key"] for each in listed["DeleteMarkers"]] == ["key"]
+    head = objects.client.head_object(Bucket="protected", Key="secret-10")
+    assert (head["ObjectLockMode"], head["ObjectLockLegalHoldStatus"]) == ("COMPLIANCE", "ON")
     objects.complete()
     assert objects.read() == objects.bodies
 

@@ -3,6 +3,7 @@
 import io
 import json
 import random
+from datetime import UTC, datetime
 
 import pytest
 from boto3.s3.transfer import TransferConfig
@@ -14,6 +15,11 @@ from tests.support.regions import contents, converge, create_versioned, history,
 
 LARGE = random.Random(0).randbytes(6 << 20)
 IN_PARTS = TransferConfig(multipart_threshold=5 << 20, multipart_chunksize=5 << 20)
+LOCK = {
+    "ObjectLockMode": "GOVERNANCE",
+    "ObjectLockRetainUntilDate": datetime(2140, 1, 1, tzinfo=UTC),
+    "ObjectLockLegalHoldStatus": "ON",
+}
 ODD = "odd/é +%2F?&<.txt"
 
 
@@ -154,6 +160,47 @@ def test_minio_buckets_import_byte_for_byte_and_again_for_the_difference(regions
         ]
     assert east.s3.get_bucket_lifecycle_configuration(Bucket="moved")["Rules"] == [rule]
     assert "moved/*" in east.s3.get_bucket_policy(Bucket="moved")["Policy"]
+
+
+def test_encryption_and_locks_reach_another_region(regions):
+    east, west = regions
+    for side in regions:
+        side.s3.create_bucket(Bucket="protected", ObjectLockEnabledForBucket=True)
+    east.replicate("protected")
+    customer = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
+    east.s3.upload_fileobj(io.BytesIO(LARGE), "protected", "theirs", customer, Config=IN_PARTS)
+    east.s3.put_object(
+        Bucket="protected", Key="ours", Body=LARGE, ServerSideEncryption="AES256", **LOCK
+    )
+    converge(east, west, "protected")
+
+    assert west.s3.get_object(Bucket="protected", Key="theirs", **customer)["Body"].read() == LARGE
+    ours = west.s3.get_object(Bucket="protected", Key="ours")
+    assert (ours["Body"].read(), ours["ServerSideEncryption"]) == (LARGE, "AES256")
+    assert LOCK.items() <= ours.items()
+
+
+def test_locks_go_to_minio_and_come_from_it(regions, minio):
+    east = regions[0]
+    for s3, bucket in ((east.s3, "lock-out"), (minio, "lock-out"), (minio, "lock-in")):
+        s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
+    east.replicate("lock-out", "minio")
+    for s3, bucket in ((east.s3, "lock-out"), (minio, "lock-in")):
+        s3.put_object(Bucket=bucket, Key="k", Body=b"kept", **LOCK)
+    default = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 3}}
+    configuration = {"ObjectLockEnabled": "Enabled", "Rule": default}
+    minio.put_object_lock_configuration(Bucket="lock-in", ObjectLockConfiguration=configuration)
+    east.store.manage("import", "minio", "lock-in")
+    wait_for(
+        lambda: east.s3.head_object(Bucket="lock-out", Key="k")["ReplicationStatus"] == "COMPLETED",
+        "the replica",
+        tail=east.store.log_tail,
+    )
+
+    for s3, bucket in ((minio, "lock-out"), (east.s3, "lock-in")):
+        assert LOCK.items() <= s3.head_object(Bucket=bucket, Key="k").items()
+    imported = east.s3.get_object_lock_configuration(Bucket="lock-in")
+    assert imported["ObjectLockConfiguration"] == configuration
 
 
 def test_a_remote_with_a_wrong_key_is_not_saved(regions):

@@ -1,6 +1,7 @@
 """An in-process store for each module, and fresh tenants and buckets for each test."""
 
 import importlib
+from dataclasses import replace
 
 import pytest
 
@@ -37,3 +38,16 @@ def bucket(api):
 @pytest.fixture
 def versioned(api):
     return api.new_bucket(versioning="Enabled")
+
+
+@pytest.fixture
+def s3(api):
+    """boto3, as the root user of `api`."""
+    return importlib.import_module("tests.rest.boto").boto_client(api)
+
+
+@pytest.fixture
+def small_parts(site, monkeypatch):
+    config = site.store.config
+    limits = replace(config.limits, part_min_bytes=1)
+    monkeypatch.setattr(site.store, "config", replace(config, limits=limits))

@@ -21,7 +21,7 @@ from tenants.models import ApiToken, ConsoleAccount
 PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.
 OWN = {"identity", "bucket_list", "tenant_list", "user_list", "access_key_list", "token_list"}
-OWN |= {"console_account_list", "usage_list", "built_in_policy_list"}
+OWN |= {"console_account_list", "usage_list", "built_in_policy_list", "kms_key_list"}
 OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "session")}
 # Optional fields that are sent too, because they select the target or complete the request.
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
@@ -56,6 +56,7 @@ def schema():
 @pytest.fixture
 def values(api, versioned):
     """Examples by parameter or field name."""
+    api.put(f"buckets/{versioned}/object-lock", {"enabled": True}, expect=200)
     target = {"bucket": versioned, "key": "private-key"}
     stored = api.put(f"buckets/{versioned}/objects/private-key", b"private").json()
     login = User.objects.create(username=api.tenant.name)
@@ -86,6 +87,7 @@ def values(api, versioned):
         "job_id": str(new_id()),
         "job_type": "usage",
         "drive_id": 1,
+        "retain_until": "2140-01-01T00:00:00Z",
         "node": "node-1",
         "name": "name",
         "prefix": "private",
@@ -166,7 +168,15 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         if response.status_code != 200 and "NoSuchConfiguration" not in response.text
     }
 
-    assert missing == {"node", "drive", "job", "event_target", "dead_letter_list", "remote"}
+    assert missing == {
+        "node",
+        "drive",
+        "job",
+        "event_target",
+        "dead_letter_list",
+        "remote",
+        "kms_key",
+    }
 
 
 @pytest.mark.parametrize("odd", ["\0", "é\n", "9" * 3000], ids=["nul", "newline", "long"])

@@ -6,24 +6,15 @@ import zipfile
 from urllib.parse import quote
 
 import pytest
-from django.contrib.auth.models import User
 from django.test import Client
 
-from core.names import new_id, random_hex
+from core.names import new_id
 from dashboard.pages.buckets import downloads, selection
 from dashboard.urls import urlpatterns
 from django_common import statements
 from events.models import EventTarget
-from tenants.models import ConsoleAccount
+from tests.rest.logins import logged_in
 from tests.support.console import opened, save
-
-
-def logged_in(api):
-    login = User.objects.create(username=random_hex(12))
-    ConsoleAccount.objects.create(login=login, user=api.user, role=api.token.role)
-    client = Client()
-    client.force_login(login, "django.contrib.auth.backends.ModelBackend")
-    return client
 
 
 @pytest.fixture

@@ -3,50 +3,25 @@
 import hashlib
 import json
 import random
-from contextlib import suppress
 
 import pytest
 from crc32c import crc32c
 
 from core.names import new_id
-from jobs.models import FeedCursor, Job
-from jobs.step import NotYet
+from jobs.models import FeedCursor
 from objects.models import Version
 from replication import backlog
 from replication.manifest import DIGEST_HEADER
 from replication.models import Link, Remote, Transfer
 from replication.targets.base import Refused
 from replication.targets.local import LocalTarget
-from workers.replicate import replicate
-from workers.replication_resync import replication_resync
-from workers.replication_verify import replication_verify
-
-DELETES = {"delete_markers": True, "version_deletes": True}
+from tests.rest.replicating import DELETES, link, run
 
 
 @pytest.fixture
 def target(api):
     yield api.new_bucket("Enabled")
     Link.objects.all().delete()
-
-
-def link(api, source, *rules, expect=200):
-    listed = [{"destination": f"arn:aws:s3:::{to}", **rule} for to, rule in rules]
-    api.put(f"buckets/{source}/replication", {"rules": listed}, expect=expect)
-
-
-def run(*sources):
-    """One round of every job, without waiting for back-offs."""
-    while backlog.fill()[1]:
-        pass
-    for handler in (replication_resync, replication_verify):
-        for job in Job.objects.filter(family=handler.__name__):
-            list(handler(job.subject, None, None))
-            job.delete()
-    Transfer.objects.update(retry_at=None)
-    for one in Link.objects.filter(bucket__name__in=sources):
-        with suppress(NotYet):
-            list(replicate(str(one.id), None, None))
 
 
 def versions(bucket):

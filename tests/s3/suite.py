@@ -63,6 +63,8 @@ def run(suite: Path, kit: Path, arguments: list[str], home: Path) -> int:
         store.manage("tier", "add", "STANDARD_IA", "--storage-policy", "ec-4-2")
         remote = ["--backend", "filesystem", "--option", f"location={home / 'tier'}"]
         store.manage("tier", "add", "GLACIER", *remote, "--read-through")
+        for key in ("testkey-1", "testkey-2"):
+            store.manage("kms", "create", key)
         environment = {**os.environ, **suite_environment(store)}
         command = ["bash", str(kit / "run_s3tests.sh"), str(suite), *arguments]
         return subprocess.run(command, env=environment, check=False).returncode

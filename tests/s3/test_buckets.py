@@ -82,10 +82,10 @@ def test_an_unknown_ownership_is_refused(raw) -> None:
     assert (answer.status, answer.code) == (400, "InvalidArgument")
 
 
-def test_object_lock_is_not_pretended(raw) -> None:
-    answer = raw("PUT", "/locked", headers={"x-amz-bucket-object-lock-enabled": "true"})
+def test_creating_a_bucket_again_does_not_enable_object_lock(raw, bucket: str) -> None:
+    answer = raw("PUT", f"/{bucket}", headers={"x-amz-bucket-object-lock-enabled": "true"})
 
-    assert (answer.status, answer.code) == (501, "NotImplemented")
+    assert (answer.status, answer.code) == (409, "BucketAlreadyOwnedByYou")
 
 
 def test_ownership_controls_are_kept_and_shown(s3, name: str) -> None:

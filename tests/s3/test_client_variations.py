@@ -34,7 +34,7 @@ def test_headers_in_a_presigned_query_apply(s3, raw, bucket):
 @pytest.mark.parametrize(
     ("query", "status"),
     [
-        ("x-amz-server-side-encryption=AES256", 501),
+        ("x-amz-server-side-encryption=DES", 400),
         ("x-amz-expected-bucket-owner=1", 403),
         ("x-amz-checksum-crc32=AAAAAQ%3D%3D", 400),
         (f"Content-MD5={'A' * 22}%3D%3D", 400),

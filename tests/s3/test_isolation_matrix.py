@@ -32,6 +32,10 @@ _UNSET = (
     "BucketLifecycleConfiguration",
 )
 OWNER_IS_TOLD = {
+    **{
+        f"Get{name}": {200, 404}
+        for name in ("BucketEncryption", "ObjectRetention", "ObjectLegalHold")
+    },
     **{f"Get{name}": {404} for name in _UNSET},
     **{f"Put{name}": {400} for name in _UNSET},  # sent without a body
     "ReplicateObject": {400},

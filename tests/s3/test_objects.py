@@ -251,7 +251,7 @@ def test_an_override_cannot_break_a_header(raw, s3, bucket: str) -> None:
 
 @pytest.mark.parametrize(
     "header",
-    ["x-amz-server-side-encryption", "x-amz-write-offset-bytes"],
+    ["x-amz-server-side-encryption-unknown", "x-amz-write-offset-bytes"],
 )
 def test_what_is_not_done_is_not_ignored(raw, bucket: str, header: str) -> None:
     answer = raw("PUT", f"/{bucket}/a", headers={header: "AES256"})

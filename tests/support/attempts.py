@@ -162,6 +162,13 @@ BODIES = {
     "DeleteObjects": "<Delete><Object><Key>{key}</Key></Object></Delete>",
     "CompleteMultipartUpload": "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber>"
     "<ETag>{part}</ETag></Part></CompleteMultipartUpload>",
+    "PutBucketEncryption": "<ServerSideEncryptionConfiguration><Rule><BlockedEncryptionTypes>"
+    "<EncryptionType>NONE</EncryptionType></BlockedEncryptionTypes></Rule>"
+    "</ServerSideEncryptionConfiguration>",
+    "PutObjectLockConfiguration": "<ObjectLockConfiguration>"
+    "<ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>",
+    "PutObjectRetention": "<Retention/>",
+    "PutObjectLegalHold": "<LegalHold><Status>OFF</Status></LegalHold>",
     "PutObject": "another content",
     "UploadPart": "another part",
 }  # fmt: skip

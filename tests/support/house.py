@@ -72,6 +72,7 @@ class House:
             control.create, mine.tenant.id, f"bucket-{random_hex(8)}", region="us-east-1"
         )
         self.control(control.set_versioning, self._bucket.id, "Enabled")
+        self.control(control.set_object_lock, self._bucket.id, None)
         self.target = self.furnish()
 
     def send(self, request: Request) -> Response:

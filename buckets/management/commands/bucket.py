@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from django.core.management.base import CommandError
+from django.db import transaction
 
 from buckets import control
+from buckets.management import protection
 from buckets.models import FAST, STRICT, Bucket
 from core.config import config
 from django_common.commands import ACTOR, Answer, NounCommand, Options
@@ -15,7 +17,7 @@ from tenants import accounts
 
 
 class Command(NounCommand):
-    help = "Create, delete and list buckets, and set their storage policy."
+    help = "Create, delete and list buckets, and set their storage, encryption and lock."
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a bucket.")
@@ -23,13 +25,14 @@ class Command(NounCommand):
         create.add_argument("--tenant", metavar="NAME", help="Owner (default: the first tenant).")
         create.add_argument("--storage-policy", metavar="POLICY", help="ec-K-M or rep-N.")
         create.add_argument("--ack", choices=(FAST, STRICT))
+        protection.add_options(create)
         delete = self.verb("delete", self.delete, "Delete an empty bucket.")
         delete.add_argument("name", metavar="NAME")
         listed = self.verb("list", self.list, "List all buckets, or a tenant's.")
         listed.add_argument("--tenant", metavar="NAME")
         self.verb("show", self.show, "Show one bucket.").add_argument("name", metavar="NAME")
         setting = self.verb(
-            "set", self.set, "Set the storage policy or acknowledgement mode for new writes."
+            "set", self.set, "Set the storage, encryption or retention of new writes."
         )
         setting.add_argument("name", metavar="NAME")
         setting.add_argument(
@@ -40,7 +43,9 @@ class Command(NounCommand):
             choices=(FAST, STRICT),
             help="Small objects are acknowledged when two copies are durable, or all three.",
         )
+        protection.add_options(setting)
 
+    @transaction.atomic
     def create(self, options: Options) -> Answer:
         control.create(
             accounts.find_tenant(options["tenant"] or config().cluster.tenant).id,
@@ -50,7 +55,8 @@ class Command(NounCommand):
             ack=options["ack"],
             actor=ACTOR,
         )
-        return _line(_find(options["name"]))
+        protection.apply(options["name"], options)
+        return _details(options["name"])
 
     def delete(self, options: Options) -> Answer:
         control.delete(_find(options["name"]).id, actor=ACTOR)
@@ -65,14 +71,25 @@ class Command(NounCommand):
     def show(self, options: Options) -> Answer:
         bucket = _find(options["name"])
         documents = {one.kind: one.body for one in bucket.documents.order_by("kind")}
-        return {**_line(bucket), "documents": documents if options["json"] else list(documents)}
+        return {
+            **_details(bucket.name),
+            "documents": documents if options["json"] else list(documents),
+        }
 
+    @transaction.atomic
     def set(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("storage_policy", "ack") if options[name]}
-        if not given:
-            raise CommandError("Specify --storage-policy or --ack.")
-        control.set_durability(_find(options["name"]).id, **given, actor=ACTOR)
-        return _line(_find(options["name"]))
+        if not (given or any(options[name] for name in protection.OPTIONS)):
+            raise CommandError("Specify --storage-policy, --ack or another setting.")
+        bucket = _find(options["name"])
+        if given:
+            control.set_durability(bucket.id, **given, actor=ACTOR)
+        protection.apply(bucket.name, options)
+        return _details(bucket.name)
+
+
+def _details(name: str) -> dict[str, Any]:
+    return _line(_find(name)) | protection.describe(name)
 
 
 def _find(name: str) -> Bucket:

@@ -23,6 +23,7 @@ from tenants.models import Role
 TABS = {
     "objects": "Objects",
     "settings": "Settings",
+    "protection": "Protection",
     "acl": "Permissions",
     "policy": "Policy",
     "cors": "CORS",

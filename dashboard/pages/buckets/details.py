@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from email.utils import parsedate_to_datetime
 from typing import Any
 
@@ -10,6 +11,7 @@ from django.http import HttpRequest, HttpResponse
 
 from core.errors import (
     InvalidObjectState,
+    InvalidRequest,
     NoSuchKey,
     StoreError,
 )
@@ -18,8 +20,10 @@ from dashboard.pages.buckets.downloads import MEDIA, media_type
 from dashboard.pages.buckets.fields import (
     TagsField,
 )
+from dashboard.pages.buckets.protection import RetentionForm
 from dashboard.router import page
 from dashboard.views import describe_error, errors_into
+from objects.locking.state import Lock
 from rest.configuration import Json
 from rest.fields import HeaderValue
 
@@ -35,6 +39,8 @@ _PROPERTIES = {
     "content-language": "Language",
     "content-disposition": "Disposition",
     "x-amz-replication-status": "Replication",
+    "x-amz-server-side-encryption": "Encryption",
+    "x-amz-server-side-encryption-aws-kms-key-id": "KMS key",
 }
 
 
@@ -78,8 +84,29 @@ class ObjectView(BucketPage):
             if not (versions and versions["results"]):
                 raise
             return self.show("object", deleted=True, **context)
+        except InvalidRequest:  # a plain HEAD is invalid only for SSE-C
+            context["preview"] = {"kind": "customer_key"}
         tags = self.if_allowed(f"object-tags/{self.key}", versionId=self.version)
-        return self.show("object", form=form or (tags and TagsForm(initial=tags)), **context)
+        form = form or (tags and TagsForm(initial=tags))
+        return self.show("object", form=form, lock=self._lock(), **context)
+
+    def _lock(self) -> Json | None:
+        """None without object lock, or without the right to read it."""
+        try:
+            retention, hold = (
+                self.if_allowed(f"object-{part}/{self.key}", versionId=self.version)
+                for part in ("retention", "legal-hold")
+            )
+        except InvalidRequest:
+            return None
+        if retention is None or hold is None:
+            return None
+        until = retention["retain_until"] and datetime.fromisoformat(retention["retain_until"])
+        initial = {"mode": retention["mode"], "until": until and until.date().isoformat()}
+        return {
+            "state": Lock(retention["mode"], until, hold["legal_hold"]),
+            "form": RetentionForm(initial=initial),
+        }
 
     def _properties(self) -> Json:
         decode = HeaderValue().to_representation

@@ -16,6 +16,8 @@ from core.errors import (
     AccessDenied,
     InvalidArgument,
     InvalidObjectState,
+    InvalidRequest,
+    KMSDisabledException,
     NoSuchKey,
 )
 from core.io import bridge
@@ -27,6 +29,7 @@ from rest.transfers import Download
 MAX_ZIP_OBJECTS = 50_000
 BINARY = "application/octet-stream"
 MEDIA = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|svg\+xml)|(audio|video)/[a-z0-9-]+")
+_SKIPPED = (AccessDenied, InvalidObjectState, InvalidRequest, KMSDisabledException, NoSuchKey)
 _UNSAFE = re.compile(r"[\x00-\x1f\x7f\\:]|^[. ]*\Z")
 
 
@@ -116,7 +119,7 @@ class ZipView(BucketPage):
                     continue
                 try:
                     response = self.api.send("GET", f"{self.resource}/objects/{row['key']}")
-                except (AccessDenied, InvalidObjectState, NoSuchKey) as error:
+                except _SKIPPED as error:
                     skipped.append(f"{row['key']!r}: {error.message}\n")
                     continue
                 modified = datetime.fromisoformat(max(row["last_modified"], "1980-01-01"))

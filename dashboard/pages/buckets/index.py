@@ -34,6 +34,7 @@ NAME_RULE = (
 class BucketForm(forms.Form):
     name = forms.CharField(help_text=NAME_RULE, widget=forms.TextInput({"autofocus": True}))
     versioning = flag("Keep versions", help_text="Lets you undo deletes and overwrites.")
+    object_lock = flag("Object lock", help_text="Lets you lock versions. It cannot be turned off.")
 
     def clean_name(self) -> str:
         name: str = self.cleaned_data["name"]
@@ -88,10 +89,10 @@ class NewBucketView(PageView):
                 return self._create(**form.cleaned_data)
         return self.render("dashboard/buckets/new.html", {"form": form})
 
-    def _create(self, name: str, versioning: bool) -> HttpResponse:
-        if self.api.send("PUT", f"buckets/{name}").status_code != 201:
+    def _create(self, name: str, versioning: bool, object_lock: bool) -> HttpResponse:
+        if self.api.send("PUT", f"buckets/{name}", {"object_lock": object_lock}).status_code != 201:
             raise InvalidArgument(f"You already have a bucket named {name}.")
-        if versioning:
+        if versioning and not object_lock:
             try:
                 self.api.put(f"buckets/{name}/versioning", {"enabled": True})
             except AccessDenied:

@@ -33,6 +33,9 @@ class ReplicationForm(SettingsForm):
     prefix: Any = exact_text("Prefix")
     priority = number("Priority", 0, help_text="The highest matching rule applies.")
     storage_class = forms.CharField(label="Storage class of replicas", required=False)
+    kms_key_id = forms.CharField(
+        label="KMS key of replicas", required=False, help_text="For objects encrypted with SSE-KMS."
+    )
     tags = TagsField(label="Only objects with these tags", required=False)
     existing_objects = flag("Also send existing objects")
     delete_markers = flag("Replicate deletes")

@@ -65,8 +65,8 @@ def test_two_kibibytes_of_metadata_are_the_most() -> None:
 @pytest.mark.parametrize(
     "name",
     [
-        "x-amz-server-side-encryption",
-        "x-amz-server-side-encryption-customer-key",
+        "x-amz-server-side-encryption-unknown",
+        "x-amz-object-lock-unknown",
         "x-amz-write-offset-bytes",
     ],
 )

@@ -1,0 +1,1 @@
+"""Named keys that wrap the data keys of encrypted objects."""

@@ -1,0 +1,111 @@
+"""Wrapping and unwrapping data keys on the data path.
+
+Data keys are never cached, so a provider that revokes access stops the next request.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple, TypeVar
+from uuid import UUID
+
+from core import clock
+from core.db.pools import MISC, Lanes
+from core.errors import KMSDisabledException, KMSNotFoundException, KMSUnavailableException
+from core.observability import metrics
+from kms.providers.base import LOCAL, Provider, ProviderError, provider
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+# How long a process may miss that a key was rotated or disabled.
+CACHE_S = 2.0
+_MAX_CACHED = 10_000
+_THREADS_PER_PROVIDER = 8
+_KEY = "SELECT name, tenant_id, enabled, versions FROM kms_key WHERE name = %s"
+
+
+class Key(NamedTuple):
+    name: str
+    tenant_id: UUID | None
+    enabled: bool
+    versions: list[list[str]]
+
+    @property
+    def version(self) -> int:
+        return len(self.versions)
+
+
+def not_found(key_id: str) -> KMSNotFoundException:
+    return KMSNotFoundException(f"There is no KMS key {key_id[:200]!a} for this bucket's tenant.")
+
+
+class Keyring:
+    """One for each process."""
+
+    def __init__(self, lanes: Lanes, timeout_s: float) -> None:
+        self._lanes = lanes
+        self._timeout_s = timeout_s
+        self._cached: dict[str, tuple[float, Key]] = {}
+        self._threads: dict[str, ThreadPoolExecutor] = {}
+
+    async def key(self, name: str, *, version: int = 1, tenant_id: UUID | None = None) -> Key:
+        """An enabled key that has `version`. Given a tenant, one that the tenant may use."""
+        expires, key = self._cached.get(name, (0.0, None))
+        now = clock.monotonic()
+        if key is None or expires <= now or key.version < version or not key.enabled:
+            row = await self._lanes.fetch_one(MISC, _KEY, (name,))
+            key = None if row is None else Key(*row)
+            if key is None or key.version < version:
+                raise not_found(name)
+            if len(self._cached) >= _MAX_CACHED:
+                self._cached.clear()
+            self._cached[name] = (now + CACHE_S, key)
+        if tenant_id is not None and key.tenant_id not in (None, tenant_id):
+            raise not_found(name)
+        if not key.enabled:
+            raise KMSDisabledException(f"The KMS key {name} is disabled.")
+        return key
+
+    async def wrap(self, key: Key, data_key: bytes) -> str:
+        """Wrap under the key's newest version."""
+        kind, reference = key.versions[-1]
+        return await self._call(key, kind, "wrap", lambda one: one.wrap(reference, data_key))
+
+    async def unwrap(self, name: str, version: int, wrapped: str) -> bytes:
+        key = await self.key(name, version=version)
+        kind, reference = key.versions[version - 1]
+        return await self._call(key, kind, "unwrap", lambda one: one.unwrap(reference, wrapped))
+
+    def close(self) -> None:
+        for threads in self._threads.values():
+            threads.shutdown(wait=False, cancel_futures=True)
+
+    async def _call(self, key: Key, kind: str, operation: str, use: Callable[[Provider], T]) -> T:
+        try:
+            if kind == LOCAL:
+                result = use(provider(kind))
+            else:
+                result = await self._in_thread(kind, use)
+        except (ProviderError, TimeoutError) as error:
+            metrics.kms_operations.add((kind, operation, "failed"))
+            about = {"key": key.name, "provider": kind, "why": str(error) or "timed out"}
+            log.warning("Key provider failed", extra=about)
+            raise KMSUnavailableException(
+                f"The {kind} provider of the KMS key {key.name} is unreachable or refused the"
+                " request. Try again later."
+            ) from error
+        metrics.kms_operations.add((kind, operation, "done"))
+        return result
+
+    async def _in_thread(self, kind: str, use: Callable[[Provider], T]) -> T:
+        """Each provider has its own threads, so one that hangs does not hold up the others."""
+        if kind not in self._threads:
+            self._threads[kind] = ThreadPoolExecutor(_THREADS_PER_PROVIDER, f"kms-{kind}")
+        async with asyncio.timeout(self._timeout_s):
+            loop = asyncio.get_running_loop()
+            return await loop.run_in_executor(self._threads[kind], lambda: use(provider(kind)))

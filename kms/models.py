@@ -1,0 +1,42 @@
+"""KMS keys. A key or one of its versions is never deleted: objects and backups may need it."""
+
+from django.db import models
+from django.db.models.functions import Now
+
+from core.names import new_id
+from tenants.models import Tenant
+
+
+class KmsKey(models.Model):
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    name = models.TextField(unique=True, db_collation="C")
+    tenant = models.ForeignKey(
+        Tenant, null=True, blank=True, on_delete=models.PROTECT, help_text="Empty for all tenants."
+    )
+    enabled = models.BooleanField(default=True)
+    # [[provider, reference], ...] from version 1 on. A local key's reference is its sealed bytes.
+    versions = models.JSONField(editable=False)
+    created = models.DateTimeField(db_default=Now())
+    rotated = models.DateTimeField(null=True, blank=True)
+    rewrapped_version = models.IntegerField(
+        default=1, help_text="The last version that a rewrap job has finished for."
+    )
+
+    class Meta:
+        db_table = "kms_key"
+        verbose_name = "KMS key"
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def version(self) -> int:
+        return len(self.versions)
+
+    @property
+    def provider(self) -> str:
+        return str(self.versions[-1][0])
+
+    @property
+    def rewrapping(self) -> bool:
+        return self.rewrapped_version < self.version

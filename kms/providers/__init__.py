@@ -1,0 +1,1 @@
+"""Where the versions of a key are kept."""

@@ -1,0 +1,31 @@
+"""What a key provider does. Its library is imported on first use."""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import import_module
+from typing import Protocol
+
+LOCAL = "local"
+PROVIDERS = (LOCAL, "vault", "pkcs11")
+
+
+class ProviderError(Exception):
+    """The message is for operators: it may name addresses and files."""
+
+
+class Provider(Protocol):
+    """Blocking calls that raise `ProviderError`. A reference names one version of a key."""
+
+    def create(self, name: str) -> str:
+        """Make a new version of the key, and return its reference."""
+
+    def wrap(self, reference: str, data_key: bytes) -> str: ...
+
+    def unwrap(self, reference: str, wrapped: str) -> bytes: ...
+
+
+@cache
+def provider(name: str) -> Provider:
+    module: Provider = import_module(f"kms.providers.{name}")
+    return module

@@ -1,0 +1,49 @@
+"""The local keyring: keys in the database, sealed with the master key."""
+
+from __future__ import annotations
+
+import base64
+import os
+from functools import lru_cache
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from core import crypto
+from core.config import config
+from core.errors import BadFormat, ConfigurationError
+from kms.providers.base import ProviderError
+from kms.wrapping import unwrap_key, wrap_key
+from tenants.keyring import keyring
+
+_PURPOSE = "kms-key"
+
+
+def create(name: str) -> str:
+    try:
+        keyring().prepare()
+    except ConfigurationError as error:
+        raise ProviderError(error.message) from error
+    return base64.b64encode(crypto.seal(os.urandom(crypto.KEY_BYTES), _PURPOSE)).decode()
+
+
+def wrap(reference: str, data_key: bytes) -> str:
+    return wrap_key(_cipher(reference), data_key)
+
+
+def unwrap(reference: str, wrapped: str) -> bytes:
+    try:
+        return unwrap_key(_cipher(reference), wrapped)
+    except InvalidTag:
+        raise ProviderError("The data key was not wrapped by this key.") from None
+
+
+@lru_cache(maxsize=1024)
+def _cipher(reference: str) -> AESGCM:
+    path = config().crypto.master_key_file
+    if not path.exists():  # opening would create a new one
+        raise ProviderError(f"The master key {path} is missing.")
+    try:
+        return AESGCM(crypto.open_sealed(base64.b64decode(reference), _PURPOSE))
+    except BadFormat:
+        raise ProviderError(f"The key was sealed with another master key than {path}.") from None

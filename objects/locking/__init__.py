@@ -1,0 +1,1 @@
+"""Object lock: retention and legal holds. The database enforces them (sql/guards.sql)."""

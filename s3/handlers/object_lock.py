@@ -1,0 +1,58 @@
+"""A bucket's object lock configuration, and the retention and legal hold of a version."""
+
+from buckets.configuration.object_lock import DefaultRetention
+from core.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
+from objects.locking import service
+from objects.locking.state import UNLOCKED
+from objects.services import buckets
+from objects.store import Store
+from s3.handlers.described import version_header
+from s3.handlers.existing import existing
+from s3.request.bodies import read_document
+from s3.request.subject import bucket_of, key_of
+from s3.shapes import object_lock as shapes
+from s3.wire import Call, Reply, xml_reply
+
+
+async def get_configuration(call: Call, store: Store) -> Reply:
+    bucket = bucket_of(call)
+    if not bucket.object_lock:
+        raise ObjectLockConfigurationNotFoundError(bucket_name=bucket.name)
+    return xml_reply(shapes.configuration_result(bucket.configuration.get(DefaultRetention)))
+
+
+async def put_configuration(call: Call, store: Store) -> Reply:
+    default = shapes.parse_configuration(await read_document(call))
+    await store.control(buckets.set_object_lock, call.found, default)
+    return Reply(200)
+
+
+async def get_retention(call: Call, store: Store) -> Reply:
+    service.require_enabled(call.found)
+    lock = existing(call).lock
+    if lock.mode is None:
+        raise NoSuchObjectLockConfiguration()
+    return xml_reply(shapes.retention_result(lock))
+
+
+async def put_retention(call: Call, store: Store) -> Reply:
+    # Without object lock the service refuses, whatever the body says.
+    body = await read_document(call)
+    lock = shapes.parse_retention(body) if bucket_of(call).object_lock else UNLOCKED
+    version = await service.set_retention(store, call.found, call, key_of(call), lock)
+    return Reply(200, version_header(bucket_of(call), version.wire_id))
+
+
+async def get_legal_hold(call: Call, store: Store) -> Reply:
+    service.require_enabled(call.found)
+    hold = existing(call).lock.hold
+    if hold is None:
+        raise NoSuchObjectLockConfiguration()
+    return xml_reply(shapes.legal_hold_result(hold))
+
+
+async def put_legal_hold(call: Call, store: Store) -> Reply:
+    body = await read_document(call)
+    on = bucket_of(call).object_lock and shapes.parse_legal_hold(body)
+    version = await service.set_legal_hold(store, call.found, call, key_of(call), on)
+    return Reply(200, version_header(bucket_of(call), version.wire_id))

@@ -1,0 +1,15 @@
+"""Dashboard sessions."""
+
+from django.contrib.auth.models import User
+from django.test import Client
+
+from core.names import random_hex
+from tenants.models import ConsoleAccount
+
+
+def logged_in(api):
+    login = User.objects.create(username=random_hex(12))
+    ConsoleAccount.objects.create(login=login, user=api.user, role=api.token.role)
+    client = Client()
+    client.force_login(login, "django.contrib.auth.backends.ModelBackend")
+    return client

@@ -1,0 +1,74 @@
+"""A bucket with storage classes to move between."""
+
+import json
+import random
+
+from core.io import bridge
+from core.names import random_hex
+from django_common import statements
+from events.records import event_name
+from journal.changes import ObjectChange
+from objects.metadata.found import Question
+from objects.models import Version
+from tests.support.commands import run_json
+from tests.support.work import perform
+from workers.lifecycle import lifecycle
+from workers.transition import transition
+
+CONTENT = random.Random(1).randbytes(1_200_000)
+
+
+class Tiered:
+    """A bucket, a local class and a remote one."""
+
+    def __init__(self, api, path):
+        self.api, self.path, self.bucket = api, path, api.new_bucket()
+        self.versions = Version.objects.filter(bucket__name=self.bucket).order_by("key", "rank")
+        self.warm = run_json("tier", "add", f"w{random_hex(8)}", "--storage-policy=rep-2")["name"]
+        self.cold = self.add_remote(f"c{random_hex(8)}", path)
+
+    def add_remote(self, name, path):
+        return run_json("tier", "add", name, "--backend=filesystem", f"--option=location={path}")[
+            "name"
+        ]
+
+    def s3(self, method, key, body=b"", headers=None, expect=200):
+        answer = self.api.s3(method, f"/{self.bucket}/{key}", body, headers)
+        assert answer.status == expect, answer.body[:300]
+        return answer
+
+    def put(self, key, storage_class="STANDARD", content=CONTENT):
+        self.s3("PUT", key, content, {"x-amz-storage-class": storage_class})
+
+    def archive(self, key, content=CONTENT):
+        self.put(key, self.cold, content)
+        perform(transition)
+
+    def head(self, key):
+        return self.api.head(f"buckets/{self.bucket}/objects/{key}", expect=200).headers
+
+    def rules(self, *rules, expect=200):
+        self.api.put(f"buckets/{self.bucket}/lifecycle", {"rules": rules}, expect=expect)
+
+    def move_all(self, storage_class):
+        self.rules({"transitions": [{"storage_class": storage_class, "days": 0}]})
+        perform(lifecycle)
+        perform(transition)
+
+    def look(self, key):
+        return bridge.run(self.api.site.store.look(Question(None, self.bucket, key, None, True)))
+
+    def policies(self, key):
+        return {one.policy for one in self.look(key).version.locations}
+
+    def blobs(self):
+        return sorted(self.path.glob("??/*"))
+
+    def events(self):
+        query = "SELECT body::text FROM change WHERE kind = 'move' AND bucket_id = %s ORDER BY seq"
+        rows = statements.rows(query, self.look("").bucket.id)
+        changes = [
+            ObjectChange(None, "move", None, None, json.loads(body), None, "", 0)
+            for (body,) in rows
+        ]
+        return list(filter(None, map(event_name, changes)))
