@@ -148,6 +148,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Stored data no longer survives the loss of one of its {{ $labels.domain }}."}
 
+      - alert: ObjstoreKeyProviderFailing
+        expr: sum by (provider) (rate(objstore_kms_operations_total{result="failed"}[5m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "The key provider {{ $labels.provider }} is unreachable or refuses requests."}
+
       - alert: ObjstoreJobsFailed
         expr: max by (family) (objstore_jobs{state="failed"}) > 0
         labels: {severity: warning}
