@@ -45,8 +45,8 @@ def main() -> None:
                 ]
                 plain = statistics.median(one[False][index].mb_per_second for one in rounds)
                 print(
-                    f"{operation} {name}: {statistics.median(ratios):.2f} of the plain {plain:.0f} MB/s"
-                    f" ({min(ratios):.2f} to {max(ratios):.2f})"
+                    f"{operation} {name}: {statistics.median(ratios):.2f} of the plain"
+                    f" {plain:.0f} MB/s ({min(ratios):.2f} to {max(ratios):.2f})"
                 )
 
 

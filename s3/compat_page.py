@@ -100,7 +100,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - A copy shares the bytes of its source where both have the same storage policy and encryption: the
   ETag stays, also that of a multipart object.
 - Objects are not [encrypted](encryption.md) unless the request, the bucket or the store says so. A
-  wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's default.
+  wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's
+  default.
 - A write with an [object lock](object-lock.md) needs no Content-MD5.
 """
 COLUMNS = ("Operation", "Request", "Policy action", "Answer")
