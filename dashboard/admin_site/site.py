@@ -58,7 +58,9 @@ class TenantAdmin(ServiceAdmin, tenants.TenantAdmin):
 @admin.register(AccountUser)
 class AccountUserAdmin(ServiceAdmin, tenants.AccountUserAdmin):
     resource, new_form = "users", access_forms.NewUserForm
-    readonly_fields: Any = (*tenants.AccountUserAdmin.readonly_fields, "iam_policies")
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
+        return [*super().get_readonly_fields(request, obj), "iam_policies"]
 
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view(self.edit_policies)
