@@ -248,6 +248,20 @@ class Kms:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Websites:
+    """Static websites, served on the S3 port."""
+    domains: tuple[str, ...] = setting("s3-website.localhost", "Domains of websites (`bucket.DOMAIN`).")
+    hosts: tuple[str, ...] = setting("", "Host names that serve the website of the bucket with the same name.")
+    max_age_s: float = setting("3600", "How long caches may keep files other than HTML that have no `Cache-Control` of their own.", kind=text.number)
+
+
+@dataclass(frozen=True, kw_only=True)
+class BucketLogs:
+    """Server access logs, delivered into a bucket."""
+    interval_s: float = setting("60", "How long a process collects a bucket's records before it writes them as one object.", kind=text.positive_number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Limits:
     """Request and account limits."""
     put_bytes: int = setting("5GiB", "Largest body of one PUT or part.", kind=text.size_within("1MiB", "5TiB"))
@@ -305,6 +319,8 @@ class Config:
     crypto: Crypto
     encryption: Encryption
     kms: Kms
+    websites: Websites
+    bucket_logs: BucketLogs
     limits: Limits
     logs: Logs
     cluster: Cluster

@@ -83,7 +83,13 @@ class Api:
         with acting_as(view.context):
             view.initial(view.request)
             handler = getattr(view, method.lower(), view.http_method_not_allowed)
-            return handler(view.request, **match.kwargs)
+            try:
+                response = handler(view.request, **match.kwargs)
+            except Exception as error:
+                view.finished(error)
+                raise
+            view.finished(response)
+            return response
 
     def _request(
         self, method: str, body: Any, query: Mapping[str, Any], headers: Mapping[str, str | None]

@@ -21,6 +21,7 @@ from core.db.pools import Lanes
 from core.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
 from core.io import progress
 from kms.keyring import Keyring
+from objects.access_logs.buffer import LogBuffer
 from objects.ingest.intake import Intake
 from objects.metadata.commits import Commits, Outcome, Row
 from objects.metadata.found import Found, Question
@@ -45,8 +46,8 @@ class Store:
     """Everything a verb needs, one per process."""
 
     __slots__ = (
-        "_asking", "_control", "_threads", "commits", "config", "intake", "keyring", "lanes",
-        "lookups", "recent", "segments",
+        "_asking", "_control", "_threads", "access_logs", "commits", "config", "intake",
+        "keyring", "lanes", "lookups", "recent", "segments",
     )  # fmt: skip
 
     def __init__(self, config: Config, lanes: Lanes, segments: Segments) -> None:
@@ -66,6 +67,7 @@ class Store:
             waiting=database.waiting_connections,
             admits=not config.proof.skip_epoch_check,
         )
+        self.access_logs = LogBuffer(config.bucket_logs.interval_s)
         self.keyring = Keyring(lanes, config.kms.timeout_s)
         self.recent = Recent(config.caches.bodies)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
@@ -91,6 +93,7 @@ class Store:
 
     async def close(self) -> None:
         """Answer what was begun, hand over what is open."""
+        await self.access_logs.flush()
         await self.commits.drain()
         await self.lookups.drain()
         await self.segments.close()

@@ -67,6 +67,14 @@ def response_for(error: Exception) -> HttpResponse:
     return response
 
 
+def status_and_code(error: Exception) -> tuple[int, str]:
+    """Those of `response_for`, which also logs the error."""
+    if isinstance(error, APIException):
+        return error.status_code, type(error).__name__
+    shown = _as_store_error(error).public
+    return shown.status, shown.code
+
+
 def _as_store_error(error: Exception) -> errors.StoreError:
     if isinstance(error, errors.StoreError):
         return error

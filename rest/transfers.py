@@ -19,6 +19,7 @@ from core.io.unannounced import announced
 from objects import blocking
 from objects.services.read import Reading
 from objects.store import Store
+from rest.access_log import LoggedRequest
 from rest.views import call
 
 # Set in the WSGI environment by the console's own server: the headers by lower-case name.
@@ -33,33 +34,43 @@ def headers_of(request: Request) -> dict[str, str]:
     return {name.lower(): value for name, value in sent.items()}
 
 
-def receive(request: Request, consume: Consumer) -> HttpResponse:
+def receive(request: Request, consume: Consumer, logged: LoggedRequest) -> HttpResponse:
     """Give the request's body to `consume`. The view must set `streams_body`."""
-    pending = PendingUpload(consume)
     if RAW_HEADERS in request.META:
-        return pending
-    body = _BlockingBody(request)
-    return call(lambda _: pending.finish(body))
+        return PendingUpload(consume, logged)
+    return call(_consume, consume, _BlockingBody(request))
+
+
+async def _consume(store: Store, consume: Consumer, body: Body) -> HttpResponse:
+    if body.length is None or body.length <= SMALL:
+        body = await announced(
+            body,
+            expected=body.length,
+            limit=store.config.limits.put_bytes,
+            directory=store.config.home / "tmp",
+        )
+    return await consume(store, body)
 
 
 class PendingUpload(HttpResponse):
     """Stands in for the response until the body has been stored."""
 
-    def __init__(self, consume: Consumer) -> None:
+    is_pending = True
+
+    def __init__(self, consume: Consumer, logged: LoggedRequest) -> None:
         super().__init__()
+        self._logged = logged
         self._consume = consume
         self._store = blocking.store()
 
     async def finish(self, body: Body) -> HttpResponse:
-        config = self._store.config
-        if body.length is None or body.length <= SMALL:
-            body = await announced(
-                body,
-                expected=body.length,
-                limit=config.limits.put_bytes,
-                directory=config.home / "tmp",
-            )
-        return await self._consume(self._store, body)
+        try:
+            response = await _consume(self._store, self._consume, body)
+        except Exception as error:
+            await self._logged.finish_on_loop(self._store, error)
+            raise
+        await self._logged.finish_on_loop(self._store, response)
+        return response
 
 
 class Download(StreamingHttpResponse):

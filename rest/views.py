@@ -30,6 +30,7 @@ from objects.metadata.found import Found
 from objects.services.requester import Requester
 from objects.store import Store
 from rest import problems
+from rest.access_log import LoggedRequest, Outcome
 from rest.authentication import BearerAuthentication, ConsoleAuthentication
 from rest.parsers import AlwaysJson, BoundedJsonParser
 from rest.serializers import validated
@@ -83,6 +84,7 @@ class ApiView(APIView):
     streams_body: ClassVar[bool] = False
     # Whose request history this belongs to. An operator's belongs to no tenant.
     tenant_id: UUID | None = None
+    _error: Exception | None = None
 
     @classmethod
     def role_for(cls, method: str) -> str | None:
@@ -127,6 +129,7 @@ class ApiView(APIView):
         )
         with acting_as(self.context):
             response = super().dispatch(request, *args, **kwargs)
+            self.finished(self._error or response)
         setattr(response, "request_context", self.context)  # noqa: B010
         setattr(response, "tenant_id", self.tenant_id)  # noqa: B010
         response["X-Request-Id"] = self.context.request_id
@@ -149,11 +152,23 @@ class ApiView(APIView):
             raise InvalidURI("The query string is not valid UTF-8.") from None
 
     def handle_exception(self, exc: Exception) -> Any:
+        self._error = exc
         return problems.response_for(exc)
+
+    def finished(self, outcome: Outcome) -> None:
+        """Called with the view's response, or with what it raised."""
 
 
 class DataView(ApiView):
     role: ClassVar[str | None] = None
+
+    def setup(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
+        super().setup(request, *args, **kwargs)
+        self.logged = LoggedRequest(self)
+
+    def finished(self, outcome: Outcome) -> None:
+        if not getattr(outcome, "is_pending", False):
+            self.logged.finish(outcome)
 
     @cached_property
     def credential(self) -> str:
@@ -193,7 +208,7 @@ class DataView(ApiView):
         tags: Mapping[str, str] | None = None,
     ) -> Found:
         """`objects.authorization.authorize` for this request."""
-        return call(
+        found = call(
             authorization.authorize,
             self.credential,
             action,
@@ -204,3 +219,6 @@ class DataView(ApiView):
             client=client or self.client(),
             tags=tags,
         )
+        if bucket == self.kwargs.get("bucket"):
+            self.logged.bucket = found.bucket
+        return found

@@ -102,6 +102,7 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - Objects are not [encrypted](encryption.md) unless the request, the bucket or the store says so. A
   wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's
   default.
+- [Access logs](access-logs.md) can go to another tenant's bucket, and ignore `TargetGrants`.
 - A write with an [object lock](object-lock.md) needs no Content-MD5.
 """
 COLUMNS = ("Operation", "Request", "Policy action", "Answer")

@@ -33,6 +33,7 @@ from core.errors import (
 from core.io.progress import StallWatchdog
 from core.io.streams import EMPTY
 from core.observability import metrics
+from objects.access_logs.delivery import is_logged
 from objects.store import Store
 from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
@@ -44,7 +45,9 @@ from s3.request import headers as request_headers
 from s3.request import hoisted, target
 from s3.request.body import Incoming, Receive, Watch, drain
 from s3.request.framing import Framing
+from s3.website import endpoint as website
 from s3.wire import Call, Header, Level, Operation, Reply, Stream
+from s3.worker import bucket_log
 from s3.worker.access_log import AccessLog
 from s3.worker.failures import describe_failure
 from s3.worker.health import Readiness
@@ -85,6 +88,7 @@ class Gateway:
         self._store = store
         self._find = find
         self._hosts = target.Hosts(settings.s3.domains)
+        self._websites = website.WebsiteHosts(settings.websites)
         self._gate = Gate(settings.s3)
         self._framing = Framing(
             settings.limits, Watch(settings.s3.idle_timeout_s), settings.home / "tmp"
@@ -112,6 +116,7 @@ class Gateway:
         self._inflight += 1
         error: StoreError | None = None
         incoming: Incoming | None = None
+        reply: Reply | None = None
         status = _BROKEN
         try:
             try:
@@ -156,6 +161,9 @@ class Gateway:
             self._inflight -= 1
             let_go(call)
             self._note(call, status, error)
+            bucket = call.found.bucket if hasattr(call, "found") else None
+            if bucket is not None and is_logged(bucket):
+                bucket_log.log_request(self._store, bucket, call, status, error, reply)
             error = None  # its traceback holds this frame, which would hold it
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -187,7 +195,8 @@ class Gateway:
         hosts = [value.decode("latin-1") for name, value in call.raw_headers if name == b"host"]
         if len(hosts) > 1 or (not hosts and scope["http_version"] != "1.0"):
             return False  # and no proper request either
-        return call.method in ("GET", "HEAD") and not any(map(self._hosts.bucket, hosts))
+        is_bucket = any(self._hosts.bucket(host) or self._websites.bucket(host) for host in hosts)
+        return call.method in ("GET", "HEAD") and not is_bucket
 
     def _aim(self, call: Call, scope: Scope) -> None:
         """Find out what the call is about, and which operation it means."""
@@ -195,6 +204,9 @@ class Gateway:
         if host is None:
             host = _no_host(scope)
         call.host = host
+        if (site := self._websites.bucket(host)) is not None:
+            call.operation, call.bucket = website.OPERATION, site
+            return
         call.query = target.parse_query(call.raw_query, is_ignored)
         if call.query:
             hoisted.restore(call)
@@ -211,6 +223,8 @@ class Gateway:
 
     def _error(self, call: Call, error: StoreError) -> Reply:
         metrics.errors.add((error.code, call.operation.name))
+        if call.operation is website.OPERATION:
+            return website.error_reply(call, error)
         if call.operation.handler is query_api.serve:
             return query_api.error_reply(call, error)
         return error_reply(

@@ -136,6 +136,7 @@ events_lag = Metric("objstore_events_lag_seconds", STATE, "Age of the oldest eve
 tier_moves = Metric("objstore_tier_moves_total", COUNTER, "Versions that were moved, restored or re-encoded, or failed to be.", "type", "result")
 tier_bytes = Metric("objstore_tier_bytes_total", COUNTER, "Bytes written to and read from remote tiers.", "tier", "direction")
 kms_operations = Metric("objstore_kms_operations_total", COUNTER, "Data keys that a provider wrapped or unwrapped, or failed to.", "provider", "operation", "result")
+access_log_records = Metric("objstore_access_log_records_total", COUNTER, "Records of bucket access logs that were delivered, refused by the target, or dropped.", "result")
 tier_errors = Metric("objstore_tier_errors_total", COUNTER, "Failed calls to remote tiers, including checksum mismatches.", "tier")
 lifecycle_objects = Metric("objstore_lifecycle_objects_total", COUNTER, "Versions and uploads that lifecycle rules acted on.", "action")
 lifecycle_bytes = Metric("objstore_lifecycle_bytes_total", COUNTER, "Size of the versions and uploads that lifecycle rules acted on.", "action")

@@ -7,6 +7,7 @@ from typing import Any
 
 from django import forms
 
+from buckets.configuration.access_logging import DATE_SOURCES
 from buckets.configuration.acl import CANNED
 from buckets.configuration.encryption import ALGORITHMS
 from buckets.configuration.object_lock import MODES
@@ -15,6 +16,7 @@ from core.errors import NoSuchConfiguration
 from core.names import check_bucket_name
 from dashboard.access_forms import ApiForm, JsonField
 from dashboard.api import Api
+from dashboard.pages.buckets.publishing import RULES_HELP
 from tenants.models import Tenant
 
 _CANNED = [(name, name) for name in CANNED]
@@ -126,6 +128,24 @@ class ObjectLockForm(PartForm):
     years = forms.IntegerField(required=False)
 
 
+class WebsiteForm(PartForm):
+    title = "Website"
+    index_document = forms.CharField(required=False, help_text="Empty all fields for no website.")
+    error_document = forms.CharField(required=False)
+    rules = JsonField(required=False, help_text=RULES_HELP)
+    redirect_host = forms.CharField(required=False, help_text="Instead of the fields above.")
+    redirect_protocol = forms.CharField(required=False, help_text="http or https.")
+
+
+class LoggingForm(PartForm):
+    title = "Logging"
+    target_bucket = forms.CharField(required=False, help_text="Its policy must accept the log.")
+    target_prefix = forms.CharField(required=False, strip=False)
+    partition_by = forms.ChoiceField(
+        choices=[("", "None"), *((name, name) for name in DATE_SOURCES)], required=False
+    )
+
+
 # By the name of their REST resource.
 PARTS: dict[str, type[PartForm]] = {
     form.title.lower().replace(" ", "-"): form
@@ -137,5 +157,7 @@ PARTS: dict[str, type[PartForm]] = {
         ReplicationForm,
         EncryptionForm,
         ObjectLockForm,
+        WebsiteForm,
+        LoggingForm,
     )
 }

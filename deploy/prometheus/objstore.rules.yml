@@ -148,6 +148,11 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Stored data no longer survives the loss of one of its {{ $labels.domain }}."}
 
+      - alert: ObjstoreAccessLogsLost
+        expr: sum(increase(objstore_access_log_records_total{result!="delivered"}[15m])) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Records of a bucket's access log could not be delivered."}
+
       - alert: ObjstoreKeyProviderFailing
         expr: sum by (provider) (rate(objstore_kms_operations_total{result="failed"}[5m])) > 0
         for: 5m

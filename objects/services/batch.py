@@ -16,6 +16,7 @@ from typing import TypeVar
 
 from core.errors import InvalidArgument, InvalidRequest, PreconditionFailed, SlowDown, StoreError
 from core.io import progress
+from objects.access_logs.batches import log_items
 from objects.metadata import wire
 from objects.metadata.commits import Outcome
 from objects.metadata.outcomes import refusal
@@ -65,16 +66,21 @@ async def run(
 ) -> list[Result]:
     """One result per item, in order."""
     _check_items(items)
-    if atomic and items:
-        return await _run_together(store, who, items, concurrency, dry_run)
 
     async def run_one(item: Item) -> Result:
         return (await _run_together(store, who, [item], 1, dry_run))[0]
 
-    return [
-        Result(item, "failed", error=result) if isinstance(result, StoreError) else result
-        for item, result in zip(items, await _map(run_one, items, concurrency), strict=True)
-    ]
+    if atomic and items:
+        results = await _run_together(store, who, items, concurrency, dry_run)
+    else:
+        results = [
+            Result(item, "failed", error=result) if isinstance(result, StoreError) else result
+            for item, result in zip(items, await _map(run_one, items, concurrency), strict=True)
+        ]
+    tried = [(one.item, one.error) for one in results if one.status in ("succeeded", "failed")]
+    if not dry_run:
+        await log_items(store, who, tried)
+    return results
 
 
 async def restore(

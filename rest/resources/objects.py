@@ -160,7 +160,7 @@ class ObjectView(ExistingObjectView):
             headers |= sse.describe(written.encryption, draft.customer_key)
             return JsonResponse(StoredObjectSerializer(stored).data, headers=headers)
 
-        return transfers.receive(request, store_body)
+        return transfers.receive(request, store_body, self.logged)
 
     @extend_schema(parameters=[VersionQuery, *_headers("if-match", BYPASS)], responses={204: None})
     def delete(self, request: Request, bucket: str, key: str) -> Response:

@@ -140,7 +140,8 @@ class UploadPartView(DataView):
             )
             return HttpResponse(status=204)
 
-        return transfers.receive(request, store_part)
+        self.logged.bucket, self.logged.key = found.bucket, upload.key
+        return transfers.receive(request, store_part, self.logged)
 
 
 @route("uploads/<str:upload_id>/resume")

@@ -121,7 +121,8 @@ class Gate:
         if claim is not None and operation.rechecked and not malformed and may_begin_again(call):
             found = store.remembered(question)
         if found is None or not self._admits(call, claim, payload_hash, found):
-            found = await store.look(question)
+            # Kept even if the request is refused: the bucket may log that.
+            found = call.found = await store.look(question)
             if claim is not None:
                 self._authenticate(call, claim, payload_hash, found.caller)
             judge(operation, call, found)

@@ -13,12 +13,14 @@ from buckets.configuration.bucket import D
 from buckets.configuration.cors import CorsConfiguration
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.configuration.website import Website
 from core.errors import (
     MalformedPolicy,
     NoSuchBucketPolicy,
     NoSuchCORSConfiguration,
     NoSuchLifecycleConfiguration,
     NoSuchPublicAccessBlockConfiguration,
+    NoSuchWebsiteConfiguration,
     ServerSideEncryptionConfigurationNotFoundError,
     StoreError,
 )
@@ -26,7 +28,7 @@ from objects.services import buckets as bucket_service
 from objects.store import Store
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_of
-from s3.shapes import access, encryption, lifecycle, xml
+from s3.shapes import access, encryption, lifecycle, website, xml
 from s3.wire import XML, Call, Header, Reply, xml_reply
 
 
@@ -102,4 +104,10 @@ ENCRYPTION = Subresource(
     lambda body, _: encryption.parse_encryption(body),
     encryption.encryption_result,
     ServerSideEncryptionConfigurationNotFoundError,
+)
+WEBSITE = Subresource(
+    Website,
+    lambda body, _: website.parse_website(body),
+    website.website_result,
+    NoSuchWebsiteConfiguration,
 )

@@ -37,6 +37,7 @@ from s3.handlers.parts import part_number
 from s3.request.subject import bucket_of, key_of
 from s3.shapes.copying import copy_object_result, copy_part_result
 from s3.wire import Call, Header, Reply, xml_reply
+from s3.worker.bucket_log import log_key
 
 if TYPE_CHECKING:
     from objects.metadata.found import Found, VersionView
@@ -178,6 +179,7 @@ async def _look(call: Call, store: Store, source: Source) -> tuple[Found, Versio
         raise NoSuchKey(key=source.key)
     if not SOURCE_HEADERS.isdisjoint(call.headers.keys()):
         judge_source(call.headers, etag=version.etag, last_modified=version.last_modified)
+    log_key(store, bucket, call, "REST.COPY.OBJECT_GET", source.key, source.version_id)
     return found, version
 
 

@@ -11,8 +11,10 @@ from objects.services import delete
 from objects.services.delete import Entry
 from objects.store import Store
 from s3.request.bodies import parsed, read_document
+from s3.request.subject import bucket_of
 from s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete
 from s3.wire import Call, Reply, xml_reply
+from s3.worker.bucket_log import log_key
 
 
 async def delete_objects(call: Call, store: Store) -> Reply:
@@ -21,10 +23,14 @@ async def delete_objects(call: Call, store: Store) -> Reply:
     checked = [_authorized(call, entry) for entry in asked.entries]
     allowed = [one for one in checked if isinstance(one, Entry)]
     outcomes = iter(await delete.delete_many(store, call.found, allowed))
-    rows = [
-        _row(entry, next(outcomes) if isinstance(one, Entry) else one)
-        for entry, one in zip(asked.entries, checked, strict=True)
-    ]
+    rows = []
+    for entry, one in zip(asked.entries, checked, strict=True):
+        outcome = next(outcomes) if isinstance(one, Entry) else one
+        rows.append(_row(entry, outcome))
+        error = outcome if isinstance(outcome, StoreError) else None
+        log_key(
+            store, bucket_of(call), call, "BATCH.DELETE.OBJECT", entry.key, entry.version_id, error
+        )
     return xml_reply(delete_result(rows, quiet=asked.quiet))
 
 

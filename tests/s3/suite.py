@@ -20,6 +20,7 @@ from tests.support.local_store import LocalStore
 
 USERS = ("MAIN", "ALT", "TENANT", "IAM", "IAM_ROOT", "IAM_ALT_ROOT")
 SETTINGS = {
+    "OBJSTORE_BUCKET_LOGS_INTERVAL_S": "3",
     "OBJSTORE_LIFECYCLE_DAY_S": "10",
     "OBJSTORE_LIMITS_PART_MIN_BYTES": "5MiB",
     "OBJSTORE_LIMITS_BUCKETS": "100000",

@@ -34,7 +34,7 @@ _UNSET = (
 OWNER_IS_TOLD = {
     **{
         f"Get{name}": {200, 404}
-        for name in ("BucketEncryption", "ObjectRetention", "ObjectLegalHold")
+        for name in ("BucketEncryption", "BucketWebsite", "ObjectRetention", "ObjectLegalHold")
     },
     **{f"Get{name}": {404} for name in _UNSET},
     **{f"Put{name}": {400} for name in _UNSET},  # sent without a body

@@ -30,8 +30,8 @@ EMPTY = {
 DELETABLE = ["policy", "tagging", "cors", "lifecycle", "website", "encryption",
              "publicAccessBlock", "ownershipControls", "replication", "metrics&id=a"]  # fmt: skip
 SUPPORTED = ("replication", "notification", "policy", "cors", "publicAccessBlock", "lifecycle")
-REFUSED = ["policy", "cors", "lifecycle", "website", "replication",
-           "logging", "notification", "accelerate", "requestPayment",
+REFUSED = ["policy", "cors", "lifecycle", "replication",
+           "notification", "accelerate", "requestPayment",
            "publicAccessBlock", "default-storage-class"]  # fmt: skip
 
 

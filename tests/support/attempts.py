@@ -168,6 +168,9 @@ BODIES = {
     "PutObjectLockConfiguration": "<ObjectLockConfiguration>"
     "<ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>",
     "PutObjectRetention": "<Retention/>",
+    "PutBucketLogging": "<BucketLoggingStatus/>",
+    "PutBucketWebsite": "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix>"
+    "</IndexDocument></WebsiteConfiguration>",
     "PutObjectLegalHold": "<LegalHold><Status>OFF</Status></LegalHold>",
     "PutObject": "another content",
     "UploadPart": "another part",

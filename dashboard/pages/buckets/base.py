@@ -30,6 +30,8 @@ TABS = {
     "lifecycle": "Lifecycle",
     "replication": "Replication",
     "notifications": "Notifications",
+    "website": "Website",
+    "logging": "Logs",
     "connect": "Connect",
 }
 

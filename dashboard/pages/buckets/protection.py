@@ -70,7 +70,7 @@ class ObjectLockForm(SettingsForm):
 
 @page("buckets/<str:bucket>/protection/", "bucket_protection")
 class ProtectionView(SettingsPage):
-    tab = template = "protection"
+    tab, template = "protection", "forms"
     cards = (EncryptionForm, ObjectLockForm)
 
 

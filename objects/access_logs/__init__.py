@@ -1,0 +1,1 @@
+"""Server access logs: one line per request, delivered as objects into a bucket."""

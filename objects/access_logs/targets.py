@@ -1,0 +1,105 @@
+"""Whether a bucket accepts another's access log, and making it do so."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from buckets import control
+from buckets.configuration.access import ENFORCED, BucketPolicy
+from buckets.configuration.access_logging import BucketLogging
+from buckets.configuration.acl import LOG_DELIVERY
+from buckets.values import BucketView
+from core.errors import AccessDenied, InvalidTargetBucketForLogging, NoSuchBucket
+from objects.metadata.found import Found
+from objects.services import buckets
+from tenants.policy.parser import ARN_PREFIX, VERSIONS
+from tenants.policy.patterns import Context
+from tenants.policy.statements import EVERYONE
+from tenants.principal import SYSTEM
+
+SERVICE = "logging.s3.amazonaws.com"
+
+
+def require_accepted(source: BucketView, target: BucketView, prefix: str, name: str = "") -> None:
+    """Raise unless the target's policy or ACL lets the log service write below the prefix."""
+    is_own, configuration = source.tenant_id == target.tenant_id, target.configuration
+    keys: dict[str, Sequence[str]] = {
+        "aws:principalisawsservice": ("true",),
+        "aws:principalservicename": (SERVICE,),
+        "aws:securetransport": ("true",),
+        "aws:sourceaccount": (source.account_id, source.canonical_id),
+        "aws:sourcearn": (ARN_PREFIX + source.name,),
+    }
+    resources = [f"{ARN_PREFIX}{target.name}/{prefix}{end}" for end in ("", name)]
+    is_allowed = bool(
+        is_own
+        and configuration.ownership != ENFORCED
+        and configuration.acl.find([LOG_DELIVERY], "WRITE")
+    )
+    for one in configuration.policy.statements_for("s3:PutObject") if configuration.policy else ():
+        names = [f"Service:{SERVICE}"] + ([] if one.decision.allowed else [EVERYONE])
+        if any(one.applies(arn, lambda key: keys.get(key, ()), names) for arn in resources):
+            if not one.decision.allowed:
+                raise AccessDenied(f"The policy of {target.name} denies the delivery of logs.")
+            # Without a condition on the source, the statement would admit every tenant.
+            is_allowed |= is_own or not one.applies(resources[0], _without_source(keys), names)
+    if not is_allowed:
+        raise AccessDenied(
+            f"The policy of {target.name} must allow s3:PutObject to the service {SERVICE}"
+            f" for the source {source.name}.",
+            field="target_bucket",
+        )
+
+
+def _without_source(keys: dict[str, Sequence[str]]) -> Context:
+    return lambda key: () if key.startswith("aws:source") else keys.get(key, ())
+
+
+def configure(found: Found, settings: BucketLogging | None) -> None:
+    """Replace or remove a bucket's logging. Only its own tenant may, whatever a policy says."""
+    with buckets.changing(found) as source:
+        caller = found.caller
+        if caller is not SYSTEM and (caller is None or caller.tenant_id != source.tenant_id):
+            raise AccessDenied("Only the bucket's tenant can change its logging.")
+        if settings is None:
+            buckets.unconfigure(found, BucketLogging)
+        else:
+            buckets.configure(found, checked(source, settings))
+
+
+def checked(source: BucketView, settings: BucketLogging) -> BucketLogging:
+    """The settings to store, if their target accepts the log."""
+    target = find_target(settings.target_bucket)
+    require_accepted(source, target, settings.target_prefix)
+    return replace(settings, target_account=target.account_id)
+
+
+def find_target(name: str) -> BucketView:
+    try:
+        return control.get(name)
+    except NoSuchBucket:
+        raise InvalidTargetBucketForLogging(f"The target bucket {name} does not exist.") from None
+
+
+def accepting_policy(target: BucketView, source: BucketView, prefix: str) -> BucketPolicy:
+    """The target's policy, with a statement that accepts the source's log."""
+    stored = target.configuration.get(BucketPolicy)
+    document = json.loads(stored.text) if stored else {"Version": VERSIONS[0], "Statement": []}
+    listed = document["Statement"]
+    listed = listed if isinstance(listed, list) else [listed]
+    statement = {
+        "Effect": "Allow",
+        "Principal": {"Service": SERVICE},
+        "Action": "s3:PutObject",
+        # `?` stands for the characters that would be wildcards or variables.
+        "Resource": f"{ARN_PREFIX}{target.name}/{re.sub(r'[*$]', '?', prefix)}*",
+        "Condition": {
+            "ArnEquals": {"aws:SourceArn": ARN_PREFIX + source.name},
+            "StringEquals": {"aws:SourceAccount": source.account_id},
+        },
+    }
+    document["Statement"] = listed if statement in listed else [*listed, statement]
+    return BucketPolicy.loads(json.dumps(document, ensure_ascii=False), target.name)

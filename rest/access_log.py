@@ -1,0 +1,80 @@
+"""Adds REST and dashboard requests to the access log of the bucket that their route names."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from time import monotonic
+from typing import Any
+
+from django.http.response import HttpResponseBase
+
+from buckets.values import BucketView
+from core.errors import StoreError
+from core.names import is_bucket_name
+from objects import blocking
+from objects.access_logs import delivery
+from objects.access_logs.records import Record
+from objects.metadata.found import Question
+from objects.store import Store
+from rest import problems
+
+Outcome = HttpResponseBase | Exception
+
+
+class LoggedRequest:
+    """Made before a `DataView` runs, and told its outcome."""
+
+    def __init__(self, view: Any) -> None:
+        self._view = view
+        self._began = monotonic()
+        # Set by a view that has looked the bucket up anyway, or whose route does not name it.
+        self.bucket: BucketView | None = None
+        self.key: str | None = view.kwargs.get("key")
+
+    def finish(self, outcome: Outcome) -> None:
+        """From the request's thread."""
+        if self._may_be_logged:
+            with suppress(StoreError):
+                blocking.call(self.finish_on_loop, outcome)
+
+    async def finish_on_loop(self, store: Store, outcome: Outcome) -> None:
+        bucket = self.bucket
+        if bucket is None and self._may_be_logged:
+            with suppress(StoreError):  # the log must not fail the request
+                bucket = (await store.look(Question(None, self._view.kwargs["bucket"]))).bucket
+        if bucket is not None and delivery.is_logged(bucket):
+            delivery.add(store, bucket, self._record(outcome))
+
+    @property
+    def _may_be_logged(self) -> bool:
+        """Requests without a valid credential cost no look-up."""
+        if self.bucket is not None:
+            return delivery.is_logged(self.bucket)
+        is_known = self._view.context.principal != "anonymous"
+        return is_known and is_bucket_name(self._view.kwargs.get("bucket", ""))
+
+    def _record(self, outcome: Outcome) -> Record:
+        view, request = self._view, self._view.request
+        code, sent = None, None
+        if isinstance(outcome, Exception):
+            status, code = problems.status_and_code(outcome)
+        else:
+            status = outcome.status_code
+            sent = None if request.method == "HEAD" else outcome.get("Content-Length")
+        return Record(
+            operation=f"API.{request.method}.{view.resource_name().upper()}",
+            status=status,
+            request_id=view.context.request_id,
+            peer=view.context.source_address,
+            requester=view.context.principal,
+            key=self.key,
+            method=request.method,
+            target=request.get_full_path(),
+            error_code=code,
+            bytes_sent=int(sent or 0),
+            duration_s=monotonic() - self._began,
+            referer=request.headers.get("referer"),
+            user_agent=request.headers.get("user-agent"),
+            version_id=request.GET.get("versionId"),
+            host=request.headers.get("host"),
+        )

@@ -1,0 +1,105 @@
+"""A bucket's website and its access log."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from buckets import control
+from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
+from buckets.configuration.website import MAX_RULES, PROTOCOLS, RoutingRule, Website
+from buckets.values import BucketView
+from core.errors import AccessDenied
+from core.names import check_bucket_name
+from objects.access_logs import targets
+from objects.services import buckets
+from rest.configuration import Json, Storage, document, part
+from rest.router import route
+from rest.serializers import Shape, Text
+from rest.views import DataView
+
+
+def _text(help_text: str | None = None) -> Text:
+    return Text(required=False, allow_null=True, allow_blank=True, help_text=help_text)
+
+
+class RoutingRuleSerializer(Shape):
+    prefix = _text()
+    error_code = serializers.IntegerField(required=False, allow_null=True)
+    host = _text()
+    protocol = serializers.ChoiceField(PROTOCOLS, required=False, allow_null=True)
+    replace_prefix = _text()
+    replace_key = _text()
+    status = serializers.IntegerField(required=False, allow_null=True, help_text="Default: 301.")
+
+
+class WebsiteSerializer(Shape):
+    index_document = _text("Such as `index.html`.")
+    error_document = _text()
+    redirect_host = _text("Redirects every request, instead of serving documents.")
+    redirect_protocol = serializers.ChoiceField(PROTOCOLS, required=False, allow_null=True)
+    rules = serializers.ListField(
+        child=RoutingRuleSerializer(), required=False, max_length=MAX_RULES
+    )
+
+
+class LoggingSerializer(Shape):
+    target_bucket = serializers.CharField()
+    target_prefix = Text(default="", allow_blank=True)
+    partition_by = serializers.ChoiceField(DATE_SOURCES, required=False, allow_null=True)
+
+
+class LogSourceSerializer(Shape):
+    source_bucket = serializers.CharField()
+    prefix = Text(default="", allow_blank=True)
+
+
+def _parse_website(given: Json, bucket: BucketView) -> Website:
+    rules = [RoutingRule(**rule) for rule in given.pop("rules", ())]
+    return Website(**given, rules=rules)
+
+
+def _read_logging(bucket: BucketView) -> Json | None:
+    settings = bucket.configuration.get(BucketLogging)
+    return None if settings is None else dict(LoggingSerializer(settings).data)
+
+
+part(
+    "website",
+    WebsiteSerializer,
+    document(Website, _parse_website, asdict),
+    "s3:GetBucketWebsite",
+    "s3:PutBucketWebsite",
+    delete_action="s3:DeleteBucketWebsite",
+)
+part(
+    "logging",
+    LoggingSerializer,
+    Storage(
+        _read_logging,
+        lambda found, _, given: targets.configure(found, BucketLogging(**given)),
+        lambda found: targets.configure(found, None),
+    ),
+    "s3:GetBucketLogging",
+    "s3:PutBucketLogging",
+)
+
+
+@route("buckets/<str:bucket>/log-sources")
+class LogSourcesView(DataView):
+    @extend_schema(request=LogSourceSerializer, responses={204: None})
+    def post(self, request: Request, bucket: str) -> Response:
+        """Add a statement to this bucket's policy that accepts another bucket's access log."""
+        given = self.body(LogSourceSerializer)
+        found = self.authorize("s3:PutBucketPolicy", bucket)
+        prefix = BucketLogging(bucket, given["prefix"]).target_prefix
+        source = control.get(check_bucket_name(given["source_bucket"]))
+        assert found.bucket is not None
+        if source.tenant_id != found.bucket.tenant_id:
+            raise AccessDenied("For another tenant's bucket, edit the policy yourself.")
+        buckets.update(found, lambda target: targets.accepting_policy(target, source, prefix))
+        return Response(status=204)

@@ -1,0 +1,81 @@
+"""gzip for the text of websites, with a cache of the results."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import re
+from collections import OrderedDict
+from contextlib import aclosing
+from weakref import WeakKeyDictionary
+
+from core.io.streams import read_all
+from objects.encryption import data_keys
+from objects.metadata.found import Found, VersionView
+from objects.services.version_bodies import Copied
+from objects.store import Store
+from s3.wire import Call
+
+MIN_BYTES, MAX_BYTES = 256, 8 << 20
+CACHE_BYTES = 16 << 20
+_ENTRY_BYTES = 400
+_AT_ONCE = 2
+_TEXT = re.compile(
+    r"(text/[^;]+|[^;]+\+(json|xml)|application/(json|xml|wasm|(x-)?javascript)|font/(otf|ttf))\s*(;|\Z)",
+    re.IGNORECASE,
+)
+_ACCEPTS_GZIP = re.compile(r"(\A|,)\s*gzip\s*(,|\Z|;\s*q=(1|0\.0*[1-9]))", re.IGNORECASE)
+
+
+class _Cache:
+    def __init__(self) -> None:
+        self.slots = asyncio.Semaphore(_AT_ONCE)
+        self._bodies: OrderedDict[object, bytes] = OrderedDict()
+        self._bytes = 0
+
+    def get(self, key: object) -> bytes | None:
+        if key in self._bodies:
+            self._bodies.move_to_end(key)
+        return self._bodies.get(key)
+
+    def put(self, key: object, body: bytes) -> None:
+        if key not in self._bodies:
+            self._bodies[key] = body
+            self._bytes += len(body) + _ENTRY_BYTES
+        while self._bytes > CACHE_BYTES:
+            self._bytes -= len(self._bodies.popitem(last=False)[1]) + _ENTRY_BYTES
+
+
+_caches: WeakKeyDictionary[asyncio.AbstractEventLoop, _Cache] = WeakKeyDictionary()
+
+
+def negotiate(call: Call, version: VersionView, headers: dict[str, str]) -> bool:
+    """Whether to compress. Adds `Vary` to the headers of a page for which that depends."""
+    if (
+        not MIN_BYTES <= version.size <= MAX_BYTES
+        or "content-encoding" in headers
+        or "no-transform" in headers.get("cache-control", "").lower()
+        or not _TEXT.match(headers["content-type"])
+    ):
+        return False
+    headers["vary"] = "Accept-Encoding"
+    return _ACCEPTS_GZIP.search(call.headers.get("accept-encoding", "")) is not None
+
+
+async def compressed(store: Store, found: Found, version: VersionView) -> bytes:
+    assert found.bucket is not None
+    if version.encryption is not None:  # a disabled key must also stop what is cached
+        await data_keys.unwrap(store, version.encryption)
+    loop, key = asyncio.get_running_loop(), (found.bucket.id, version.id, version.etag)
+    if loop not in _caches:
+        _caches[loop] = _Cache()
+    cache = _caches[loop]
+    if (body := cache.get(key)) is not None:
+        return body
+    async with cache.slots:
+        if (body := cache.get(key)) is None:
+            async with aclosing(Copied(store, found, 0, version.size)) as content:
+                text = await read_all(content, MAX_BYTES)
+            body = await asyncio.to_thread(gzip.compress, text, 6, mtime=0)
+            cache.put(key, body)
+    return body

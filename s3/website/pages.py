@@ -1,0 +1,96 @@
+"""Serving an object as a page: its type, cache headers, conditions, ranges and gzip."""
+
+from __future__ import annotations
+
+import mimetypes
+
+from core import clock
+from core.errors import AccessDenied
+from core.ranges import ByteRange, content_range, parse_range
+from objects.conditions import judge_read, still_applies, told_date
+from objects.encryption.envelope import SSE_C
+from objects.metadata.found import Found, VersionView
+from objects.services import read
+from objects.store import Store
+from s3.website import compression
+from s3.wire import Call, Reply, header
+
+_PASSED_ON = ("content-disposition", "content-encoding", "content-language", "expires")
+_BINARY = "application/octet-stream"
+
+
+async def page(call: Call, store: Store, found: Found) -> Reply:
+    version = _version(found)
+    headers = _content_headers(found, version)
+    is_html = headers["content-type"].lower().startswith("text/html")
+    if "cache-control" in version.headers or "expires" not in version.headers:
+        default = "no-cache" if is_html else f"max-age={store.config.websites.max_age_s:.0f}"
+        headers["cache-control"] = version.headers.get("cache-control", default)
+    part = _range(call, version)
+    is_gzip = compression.negotiate(call, version, headers) and part is None
+    # The compressed bytes are another representation, which only a weak ETag may share.
+    headers["etag"] = f'{"W/" if is_gzip else ""}"{version.etag}"'
+    headers["last-modified"] = told_date(version.last_modified)
+    judge_read(
+        call.headers,
+        etag=version.etag,
+        last_modified=version.last_modified,
+        now=clock.now(),
+        repeated=tuple(pair for pair in headers.items() if not pair[0].startswith("content-")),
+    )
+    headers["accept-ranges"] = "bytes"
+    if part is not None:
+        headers["content-range"] = content_range(part, version.size)
+    return await _reply(call, store, found, 200 if part is None else 206, headers, part, is_gzip)
+
+
+async def error_page(call: Call, store: Store, found: Found, status: int) -> Reply:
+    """It has no validators, so that caches do not take it for the page that was asked for."""
+    version = _version(found)
+    headers = _content_headers(found, version) | {"cache-control": "no-cache"}
+    is_gzip = compression.negotiate(call, version, headers)
+    return await _reply(call, store, found, status, headers, None, is_gzip)
+
+
+def _version(found: Found) -> VersionView:
+    version = read.require_readable(found)
+    if version.encryption is not None and version.encryption.mode == SSE_C:
+        raise AccessDenied()
+    return version
+
+
+def _content_headers(found: Found, version: VersionView) -> dict[str, str]:
+    kind = version.headers.get("content-type")
+    if kind is None or kind == "binary/octet-stream":  # the uploader gave none
+        extension = str(found.question.key).rpartition(".")[2].lower()
+        kind = mimetypes.types_map.get(f".{extension}", _BINARY)
+    passed_on = {name: version.headers[name] for name in _PASSED_ON if name in version.headers}
+    return {"content-type": kind, **passed_on}
+
+
+def _range(call: Call, version: VersionView) -> ByteRange | None:
+    condition = call.headers.get("if-range", f'"{version.etag}"')
+    if not still_applies(condition, etag=version.etag, last_modified=version.last_modified):
+        return None
+    return parse_range(call.headers.get("range"), version.size)
+
+
+async def _reply(
+    call: Call,
+    store: Store,
+    found: Found,
+    status: int,
+    headers: dict[str, str],
+    part: ByteRange | None,
+    is_gzip: bool,
+) -> Reply:
+    version = _version(found)
+    encoded = [header(name.encode(), value) for name, value in headers.items()]
+    if is_gzip:
+        body = await compression.compressed(store, found, version)
+        return Reply(status, [*encoded, (b"content-encoding", b"gzip")], body)
+    length = version.size if part is None else len(part)
+    if call.method == "HEAD":
+        return Reply(status, encoded, None, length)
+    reading = await read.open(store, found, part)
+    return Reply(status, encoded, reading if reading.whole is None else reading.whole, length)

@@ -1,0 +1,158 @@
+"""Server access logs: who may deliver where, and what the records say."""
+
+import json
+import re
+import shlex
+
+import pytest
+
+from buckets import control
+from core.errors import SlowDown
+from core.io import bridge
+from objects.access_logs import buffer, delivery
+from objects.access_logs.targets import SERVICE
+from tests.rest.boto import boto_client, read, refused
+from tests.rest.logins import logged_in
+from tests.support.commands import run_json
+from tests.support.raw_asgi import plain, presigned
+
+
+@pytest.fixture
+def logs(api, versioned):
+    name = api.new_bucket()
+    run_json("access_log", "enable", versioned, f"{name}/log/")
+    return name
+
+
+def delivered(site, s3, logs):
+    bridge.run(site.store.access_logs.flush(30))
+    keys = [one["Key"] for one in s3.list_objects_v2(Bucket=logs).get("Contents", ())]
+    return {key: read(s3, logs, key).decode() for key in keys}
+
+
+def records(files):
+    lines = [line for text in files.values() for line in text.splitlines()]
+    parsed = [shlex.split(re.sub(r"[\[\]]", '"', line)) for line in lines]
+    assert {len(fields) for fields in parsed} == {26}
+    return parsed
+
+
+def enable(s3, source, target, **more):
+    status = {"LoggingEnabled": {"TargetBucket": target, "TargetPrefix": "log/", **more}}
+    s3.put_bucket_logging(Bucket=source, BucketLoggingStatus=status)
+
+
+def accept(s3, target, principal=None, **more):
+    statement = {"Effect": "Allow", "Principal": principal or {"Service": SERVICE}}
+    statement |= {"Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{target}/log/*", **more}
+    s3.put_bucket_policy(Bucket=target, Policy=json.dumps({"Statement": [statement]}))
+
+
+def test_every_api_leaves_records(site, api, s3, versioned, logs):
+    version = s3.put_object(Bucket=versioned, Key="a b", Body=b"12345")["VersionId"]
+    s3.copy_object(Bucket=api.new_bucket(), Key="copy", CopySource=f"{versioned}/a b")
+    site.send_s3(plain("GET", f"/{versioned}/a%20b"))
+    api.get(f"buckets/{versioned}/objects/a b")
+    api.get(f"buckets/{versioned}/objects/absent")
+    logged_in(api).get(f"/ui/buckets/{versioned}/download/", {"key": "a b"})
+    api.post(
+        "batch",
+        {"operation": "move", "operations": [{"bucket": versioned, "key": "a b", "dest_key": "c"}]},
+    )
+    s3.delete_objects(Bucket=versioned, Delete={"Objects": [{"Key": "c"}]})
+
+    files = delivered(site, s3, logs)
+    assert [
+        re.fullmatch(r"log/\d{4}(-\d\d){5}-[0-9A-F]{16}", key) is not None for key in files
+    ] == [True]
+    found = records(files)
+    assert [(one[6], one[7], one[9], one[10]) for one in found] == [
+        ("REST.PUT.OBJECT", "a%20b", "200", "-"),
+        ("REST.COPY.OBJECT_GET", "a%20b", "200", "-"),
+        ("REST.GET.OBJECT", "a%20b", "403", "AccessDenied"),
+        ("API.GET.OBJECT", "a%20b", "200", "-"),
+        ("API.GET.OBJECT", "absent", "404", "NoSuchKey"),
+        ("API.GET.OBJECT", "a%20b", "200", "-"),
+        ("BATCH.MOVE.OBJECT_PUT", "c", "200", "-"),
+        ("BATCH.MOVE.OBJECT", "a%20b", "200", "-"),
+        ("BATCH.DELETE.OBJECT", "c", "200", "-"),
+        ("REST.POST.MULTI_OBJECT_DELETE", "-", "200", "-"),
+    ]
+    put, root = found[0], f"arn:aws:iam::{api.tenant.account_id}:root"
+    assert (put[1], put[4], put[12], put[17], found[2][4]) == (versioned, root, "5", version, "-")
+
+
+def test_a_client_can_neither_forge_a_record_nor_leak_its_signature(site, api, s3, versioned, logs):
+    request = presigned(api.signer, "GET", f"/{versioned}/a%0Ab%22")
+    site.send_s3(request.with_header(b"user-agent", b"x\" [y] \\ 'z\xff"))
+    [record] = records(delivered(site, s3, logs))
+    assert (record[7], record[16]) == ("a%0Ab%22", "x%22 %5By%5D %5C %27z%FF")
+    assert "X-Amz-Signature=XXXX" in record[8]
+
+
+def test_partitioned_keys(site, api, s3, versioned, logs):
+    key_format = {"PartitionedPrefix": {"PartitionDateSource": "EventTime"}}
+    enable(s3, versioned, logs, TargetObjectKeyFormat=key_format)
+    assert (
+        s3.get_bucket_logging(Bucket=versioned)["LoggingEnabled"]["TargetObjectKeyFormat"]
+        == key_format
+    )
+    folder = f"log/{api.tenant.account_id}/us-east-1/{versioned}"
+    pattern = folder + r"/(\d{4})/(\d\d)/(\d\d)/\1-\2-\3-00-00-00-\w+"
+    assert [key for key in delivered(site, s3, logs) if re.fullmatch(pattern, key)]
+
+
+def test_the_target_must_accept_the_log(api, other, s3, bucket):
+    own, theirs, stranger = api.new_bucket(), other.new_bucket(), boto_client(other)
+    with refused("InvalidTargetBucketForLogging"):
+        enable(s3, bucket, "no-such-bucket")
+    accept(s3, own, "*")
+    accept(stranger, theirs)
+    for target in (own, theirs):
+        with refused("AccessDenied"):
+            enable(s3, bucket, target)
+    assert "LoggingEnabled" not in s3.get_bucket_logging(Bucket=bucket)
+
+    accept(
+        stranger, theirs, Condition={"StringEquals": {"aws:SourceAccount": api.tenant.account_id}}
+    )
+    enable(s3, bucket, theirs)
+    s3.put_bucket_acl(Bucket=own, ACL="log-delivery-write")
+    enable(s3, bucket, own)
+    s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus={})
+    api.get(f"buckets/{bucket}/logging", expect=404)
+
+
+def test_a_stranger_who_takes_the_targets_name_gets_nothing(site, api, other, s3, versioned, logs):
+    s3.head_bucket(Bucket=versioned)
+    s3.delete_bucket(Bucket=logs)
+    control.create(other.tenant.id, logs, region="us-east-1")
+    stranger = boto_client(other)
+    accept(stranger, logs, Condition={"StringEquals": {"aws:SourceAccount": api.tenant.account_id}})
+    assert delivered(site, stranger, logs) == {}
+
+
+def test_a_delivery_is_retried_and_the_buffer_is_bounded(site, s3, versioned, logs, monkeypatch):
+    failures, put = [SlowDown()], delivery.write.put
+
+    async def fail_once(*arguments):
+        if failures:
+            raise failures.pop()
+        return await put(*arguments)
+
+    monkeypatch.setattr(buffer, "_RETRY_S", 0)
+    monkeypatch.setattr(delivery.write, "put", fail_once)
+    s3.head_bucket(Bucket=versioned)
+    monkeypatch.setattr(buffer, "MAX_BUFFERED_BYTES", 1)
+    s3.list_objects(Bucket=versioned)
+    assert [one[6] for one in records(delivered(site, s3, logs))] == ["REST.HEAD.BUCKET"]
+    assert not failures
+
+
+def test_the_dashboard_extends_the_targets_policy(api, bucket):
+    target = api.new_bucket()
+    form = {"part": "logging", "target_bucket": target, "target_prefix": "a*/"}
+    logged_in(api).post(f"/ui/buckets/{bucket}/logging/", form)
+    assert api.get(f"buckets/{bucket}/logging").json()["target_prefix"] == "a*/"
+    [statement] = api.get(f"buckets/{target}/policy").json()["Statement"]
+    assert statement["Resource"] == f"arn:aws:s3:::{target}/a?/*"
