@@ -39,7 +39,7 @@ from core.names import check_bucket_name
 from kms import control as kms
 from storage_nodes.cluster import default_policy, groups
 from storage_nodes.policy import policy
-from tenants import audit
+from tenants import audit, limits
 
 
 def create(
@@ -161,6 +161,13 @@ def set_durability(
             setattr(bucket, name, value)
         bucket.save(update_fields=list(changed))
         audit.record(actor, "bucket.durability", bucket.name, tenant_id=bucket.tenant_id, **changed)
+
+
+def set_limits(bucket_id: UUID, changes: limits.Changes, *, actor: str = "") -> Bucket:
+    """Change the given quotas and rate limit. A quota below the usage only stops growth."""
+    with locked(bucket_id) as bucket:
+        limits.save(bucket, changes, actor, "bucket.limits", bucket.name, bucket.tenant_id)
+        return bucket
 
 
 def configure(bucket_id: UUID, document: Document, *, actor: str = "") -> None:

@@ -66,6 +66,9 @@ class Bucket(models.Model):
         db_default=True,
         help_text="Ignore public ACLs until the public access block is set or deleted.",
     )
+    quota_bytes = models.BigIntegerField(null=True, blank=True)
+    quota_objects = models.BigIntegerField(null=True, blank=True)
+    rate_limit = models.IntegerField(null=True, blank=True, help_text="Requests per second.")
     revision = models.BigIntegerField(default=0, editable=False)
     created = models.DateTimeField(db_default=Now())
 
@@ -81,6 +84,10 @@ class Bucket(models.Model):
             models.CheckConstraint(condition=Q(ack__in=[FAST, STRICT]), name="bucket_ack"),
             models.CheckConstraint(
                 condition=Q(object_lock=False) | Q(versioning=ENABLED), name="bucket_lock_versions"
+            ),
+            models.CheckConstraint(
+                condition=Q(quota_bytes__gte=0, quota_objects__gte=0, rate_limit__gte=1),
+                name="bucket_limits",
             ),
         ]
         indexes = [models.Index(fields=["tenant", "name"], name="bucket_of_tenant")]

@@ -43,6 +43,8 @@ class BucketView:
     revision: int
     legacy_acls: bool = False
     drive_group: str = ""  # that the tenant is pinned to
+    has_quota: bool = False  # its own or its tenant's
+    rate_limit: int | None = None
     storage_classes: Classes = field(default_factory=lambda: BUILT_IN)
     configuration: BucketConfiguration = field(init=False, compare=False, repr=False)
 
@@ -65,6 +67,7 @@ class BucketView:
     def of(cls, bucket: Bucket) -> BucketView:
         """The view of a row; queries the classes, and owner and documents unless fetched."""
         owner = bucket.tenant
+        quotas = (bucket.quota_bytes, bucket.quota_objects, owner.quota_bytes, owner.quota_objects)
         return cls(
             id=bucket.id,
             name=bucket.name,
@@ -82,6 +85,8 @@ class BucketView:
             revision=bucket.revision,
             legacy_acls=bucket.legacy_acls,
             drive_group=owner.drive_group,
+            has_quota=any(quota is not None for quota in quotas),
+            rate_limit=bucket.rate_limit,
             storage_classes=with_built_in(statements.one(f"SELECT {REGISTERED}")),
         )
 

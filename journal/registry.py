@@ -108,6 +108,7 @@ EXEMPT = {
     "job_family": "A rebuilt store runs every job type unpaused, at its default rate.",
     "journal_state": "A rebuilt database starts a new lineage.",
     "listing_position": "Without a row, a listing falls back on the time in the marker's id.",
+    "quota_bound": "A cache; the next write counts again.",
     "retired_layout": "Garbage collection finds unreferenced shards on the drives.",
     "segment_check": "The next scrub verifies old segments again.",
     "segment_shard": "Rebuild finds missing shards on the drives.",

@@ -82,8 +82,8 @@ class TenantAdmin(KeptAdmin):
     list_display = ("name", "account_id", "email", "suspended", "created")
     list_filter = ("suspended", "created")
     search_fields = ("name", "account_id", "canonical_id", "email", "display_name")
-    # Quotas are kept for later: nothing obeys them yet.
-    exclude = ("quota_bytes", "quota_objects")
+    # `dashboard.admin_site` edits these through the service, which takes the buckets' locks.
+    exclude = ("quota_bytes", "quota_objects", "rate_limit")
     readonly_fields = (
         "id",
         "name",
@@ -132,6 +132,7 @@ class AccessKeyAdmin(KeptAdmin):
     list_filter = ("enabled", "created")
     list_select_related = ("user__tenant",)
     search_fields = ("id", "user__name", "user__tenant__name")
+    exclude = ("rate_limit",)
     readonly_fields = ("id", "user", "revision", "created")
     ordering = ("user__tenant__name", "user__name", "created")
 

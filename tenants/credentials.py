@@ -120,6 +120,8 @@ def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) ->
     with transaction.atomic():
         old = find_key(key_id)
         issued = add_key(old.user)
+        if old.rate_limit is not None:
+            AccessKey.objects.filter(pk=issued.access_key).update(rate_limit=old.rate_limit)
         if keep_s > 0:
             until = now + timedelta(seconds=keep_s)
             old.expires_at = until if old.expires_at is None else min(old.expires_at, until)

@@ -28,6 +28,7 @@ class Tenant(models.Model):
     drive_group = models.TextField(blank=True, default="", db_default="")
     quota_bytes = models.BigIntegerField(null=True, blank=True)
     quota_objects = models.BigIntegerField(null=True, blank=True)
+    rate_limit = models.IntegerField(null=True, blank=True, help_text="Requests per second.")
     revision = models.BigIntegerField(default=0, editable=False)
     created = models.DateTimeField(db_default=Now())
 
@@ -49,6 +50,7 @@ class Tenant(models.Model):
                 condition=Q(quota_objects__isnull=True) | Q(quota_objects__gte=0),
                 name="tenant_quota_objects",
             ),
+            models.CheckConstraint(condition=Q(rate_limit__gte=1), name="tenant_rate_limit"),
         ]
 
     def __str__(self) -> str:
@@ -97,6 +99,7 @@ class AccessKey(models.Model):
     user = models.ForeignKey(AccountUser, on_delete=models.CASCADE, related_name="keys")
     secret = models.BinaryField(editable=False)
     enabled = models.BooleanField(default=True)
+    rate_limit = models.IntegerField(null=True, blank=True, help_text="Requests per second.")
     expires_at = models.DateTimeField(null=True, blank=True)
     revision = models.BigIntegerField(default=0, editable=False)
     created = models.DateTimeField(db_default=Now())
@@ -108,6 +111,7 @@ class AccessKey(models.Model):
             models.CheckConstraint(
                 condition=Q(id__regex=r"^[A-Za-z0-9._+=@-]{3,128}$"), name="access_key_id"
             ),
+            models.CheckConstraint(condition=Q(rate_limit__gte=1), name="access_key_rate_limit"),
         ]
 
     def __str__(self) -> str:

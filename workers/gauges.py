@@ -25,6 +25,25 @@ USAGE = """
 SELECT b.name, u.objects, u.bytes FROM usage u JOIN bucket b ON b.id = u.bucket_id
 ORDER BY u.bytes DESC LIMIT %(most)s
 """
+QUOTAS = """
+WITH used AS (
+    SELECT b.name, b.tenant_id, b.quota_bytes, b.quota_objects, coalesce(u.objects, 0) AS objects,
+           coalesce(u.bytes, 0) + (
+               SELECT coalesce(sum(p.size), 0) FROM upload x JOIN part p ON p.upload_id = x.id
+               WHERE x.bucket_id = b.id AND x.state = 'open') AS bytes
+    FROM bucket b JOIN tenant t ON t.id = b.tenant_id LEFT JOIN usage u ON u.bucket_id = b.id
+    WHERE coalesce(b.quota_bytes, b.quota_objects, t.quota_bytes, t.quota_objects) IS NOT NULL
+), scopes AS (
+    SELECT 'bucket' AS scope, name, bytes, objects, quota_bytes, quota_objects FROM used
+    UNION ALL
+    SELECT 'tenant', t.name, sum(u.bytes), sum(u.objects), t.quota_bytes, t.quota_objects
+    FROM used u JOIN tenant t ON t.id = u.tenant_id GROUP BY t.id
+)
+SELECT scope, name, unit, coalesce(amount::float8 / nullif(most, 0), 1)
+FROM scopes, LATERAL (VALUES ('bytes', bytes, quota_bytes), ('objects', objects, quota_objects))
+    q (unit, amount, most)
+WHERE most IS NOT NULL ORDER BY 4 DESC LIMIT %(most)s
+"""
 DRIVES = "SELECT state, count(*) FROM drive GROUP BY state"
 # A node without drives, as all that are given up for good, is missed by nobody.
 NODES = """
@@ -68,6 +87,8 @@ def measure() -> None:
     usage = statements.rows(USAGE, most=MOST_BUCKETS)
     metrics.objects_stored.values = {(name,): objects for name, objects, _ in usage}
     metrics.bytes_stored.values = {(name,): size for name, _, size in usage}
+    quotas = statements.rows(QUOTAS, most=MOST_BUCKETS)
+    metrics.quota_used.values = {row[:3]: row[3] for row in quotas}
     counted = dict(statements.rows(DRIVES))
     metrics.drives.values = {(state,): counted.get(state, 0) for state in Drive.State.values}
     found = dict(statements.rows(NODES))

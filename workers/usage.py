@@ -39,11 +39,17 @@ WITH taken AS (
 )
 SELECT coalesce(sum(deltas), 0)::bigint FROM sums
 """
+# Drops the cached bounds of buckets and tenants that are gone; the others are counted again.
+EXPIRE_BOUNDS = """
+DELETE FROM quota_bound WHERE id IN (
+    SELECT id FROM quota_bound WHERE counted < now() - interval '1 hour' FOR UPDATE SKIP LOCKED)
+"""
 
 
 @handles(USAGE)
 def usage(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Fold until nothing is left."""
+    statements.changed(EXPIRE_BOUNDS)
     folded = cursor or 0
     while number := statements.rows(FOLD, batch=BATCH)[0][0]:
         folded += number

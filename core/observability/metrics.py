@@ -116,6 +116,8 @@ errors = Metric("s3_errors_total", COUNTER, "Error responses.", "error_type", "o
 coalesced = Metric("s3_coalesced_requests_total", COUNTER, "Uncached reads that shared another request's read.")
 rate_accepted = Metric("s3_rate_limit_accepted_total", COUNTER, "Requests admitted under the in-flight limit.")
 rate_rejected = Metric("s3_rate_limit_rejected_total", COUNTER, "Requests rejected because of overload.")
+quota_refusals = Metric("objstore_quota_refusals_total", COUNTER, "Writes refused by a quota.", "scope", known=("bucket", "tenant"))
+quota_used = Metric("objstore_quota_used_ratio", STATE, "Usage as a share of each of the 1000 fullest quotas, as of the last usage update.", "scope", "name", "unit")
 commit_batches = Metric("objstore_commit_batches_total", COUNTER, "Commit batches completed.")
 commit_rows = Metric("objstore_commit_rows_total", COUNTER, "Key and upload changes processed in commit batches.")
 commit_unknown = Metric("objstore_commit_unknown_total", COUNTER, "Changes whose outcome had to be looked up after a lost commit response.")

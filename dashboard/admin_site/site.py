@@ -22,6 +22,7 @@ from buckets.models import Bucket
 from dashboard import access_forms
 from dashboard.admin_site.base import ServiceAdmin, api_for
 from dashboard.admin_site.bucket_forms import PARTS, NewBucketForm
+from dashboard.admin_site.limits import LimitsAdmin
 from dashboard.pages.kms import NewKmsKeyForm
 from dashboard.pages.login import AdminLoginForm
 from dashboard.templatetags import ui
@@ -51,7 +52,7 @@ def _reporting(request: HttpRequest, subject: object) -> Iterator[None]:
 
 
 @admin.register(Tenant)
-class TenantAdmin(ServiceAdmin, tenants.TenantAdmin):
+class TenantAdmin(LimitsAdmin, tenants.TenantAdmin):
     resource, new_form = "tenants", access_forms.NewTenantForm
 
 
@@ -93,7 +94,7 @@ class KmsKeyAdmin(ServiceAdmin, kms.KmsKeyAdmin):
 
 
 @admin.register(AccessKey)
-class AccessKeyAdmin(ServiceAdmin, tenants.AccessKeyAdmin):
+class AccessKeyAdmin(LimitsAdmin, tenants.AccessKeyAdmin):
     resource, new_form = "access-keys", access_forms.NewKeyForm
     actions = ("rotate",)
 
@@ -108,9 +109,10 @@ class AccessKeyAdmin(ServiceAdmin, tenants.AccessKeyAdmin):
 
 
 @admin.register(Bucket)
-class BucketAdmin(ServiceAdmin, buckets.BucketAdmin):
+class BucketAdmin(LimitsAdmin, buckets.BucketAdmin):
     resource, new_form = "buckets", NewBucketForm
     list_display = ("name", "tenant", "size", "contents", "versioning", "storage_policy", "ack")
+    exclude = ("quota_bytes", "quota_objects", "rate_limit")
     readonly_fields = ("size", "contents")
     change_form_template = "admin/bucket.html"
 

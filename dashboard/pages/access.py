@@ -56,6 +56,7 @@ COLLECTIONS = (
 )
 _TABS = (
     *((one.label, one.url, one.role) for one in COLLECTIONS),
+    ("Limits", "/ui/access/limits/", _ADMIN),
     ("Audit log", "/ui/access/audit/", _ADMIN),
     ("Failed requests", "/ui/access/failures/", _ADMIN),
 )

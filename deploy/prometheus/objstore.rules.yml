@@ -40,6 +40,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Requests are being rejected at the in-flight limit."}
 
+      - alert: ObjstoreQuotaNearlyFull
+        expr: objstore_quota_used_ratio > 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The {{ $labels.scope }} {{ $labels.name }} uses over 90 % of its quota of {{ $labels.unit }}."}
+
       - alert: ObjstoreCacheMisses
         expr: |
           sum by (cache_type) (rate(s3_cache_misses_total{cache_type!="bodies"}[15m]))

@@ -25,7 +25,9 @@ _BUCKET = f"""
 SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canonical_id,
        o.display_name, b.region, b.versioning, b.storage_policy, b.ack, b.object_lock, b.created,
        b.legacy_acls, o.drive_group, {REGISTERED},
-       (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id)
+       (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id),
+       coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL,
+       b.rate_limit
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
 """
@@ -126,6 +128,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
         (
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
             storage_policy, ack, object_lock, created, legacy_acls, drive_group, classes, documents,
+            has_quota, rate_limit,
         ) = row[2:]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
@@ -143,6 +146,8 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             created=created,
             legacy_acls=legacy_acls,
             drive_group=drive_group,
+            has_quota=has_quota,
+            rate_limit=rate_limit,
             storage_classes=with_built_in(classes),
             revision=row[0],
         )

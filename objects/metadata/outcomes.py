@@ -8,10 +8,12 @@ from core.errors import (
     NoSuchKey,
     NoSuchUpload,
     PreconditionFailed,
+    QuotaExceeded,
     SegmentClosed,
     SlowDown,
     StoreError,
 )
+from core.observability import metrics
 from objects.metadata.commits import Outcome, Row
 
 LOCKED = "Access Denied because object protected by object lock."
@@ -37,4 +39,15 @@ def refusal(outcome: Outcome, row: Row) -> StoreError:
             return SegmentClosed()
         case "busy":
             return SlowDown()
+        case quota if quota.startswith("quota "):
+            return quota_exceeded(quota)
     raise AssertionError(outcome.outcome)
+
+
+def quota_exceeded(outcome: str) -> QuotaExceeded:
+    """Counts the refusal. `outcome` is `quota SCOPE UNIT`, as in `quota bucket bytes`."""
+    _, scope, unit = outcome.split()
+    metrics.quota_refusals.add((scope,))
+    return QuotaExceeded(
+        f"The write would exceed the {scope}'s quota of {unit}. Delete data or raise the quota."
+    )

@@ -30,6 +30,7 @@ from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.services import read
 from objects.services.multipart import data_key_of, part_draft, part_row
+from objects.services.quotas import check_room
 from objects.services.version_bodies import Copied, StoredBytes
 from objects.services.write import commit_taken, described, take_stream, take_version
 from objects.store import Store
@@ -86,6 +87,7 @@ async def copy(
         made["parts"] = version.parts  # ETag and checksum may be made of theirs
         outcome = await _commit_shared(store, version, row, target, 0, version.stored_size)
     else:
+        await check_room(store, bucket, key, version.size)
         draft = replace(draft, algorithm=checksum_algorithm)
         async with aclosing(Copied(store, source, 0, version.size, source_key)) as body:
             taken, envelope = await take_version(store, bucket, made, body, draft)
@@ -122,6 +124,7 @@ async def part_copy(
     if stop - start > MAX_COPY_BYTES:
         raise InvalidRequest("The specified copy range is larger than a part may be.")
     read.require_readable(source)
+    await check_room(store, bucket, key, stop - start, upload.id, number)
     draft = part_draft(Draft(), upload)
     part_id = new_id()
     data_keys.check_customer_key(version.encryption, source_key)

@@ -34,6 +34,7 @@ from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
 from objects.services import assembly
 from objects.services.assembly import ListedPart
+from objects.services.quotas import check_room
 from objects.services.write import (
     commit_taken,
     lock_of_new,
@@ -112,6 +113,7 @@ async def upload_part(
     check_size(body.length, store.config.limits)
     upload = await _open_upload(store, found, key, upload_id)
     assert found.bucket is not None
+    await check_room(store, found.bucket, key, body.length, upload.id, number)
     part_id = new_id()
     data_key = await data_key_of(store, upload, draft.customer_key)
     taken = await take_stream(

@@ -22,6 +22,7 @@ from objects.metadata import wire
 from objects.metadata.commits import Outcome, Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
+from objects.services.quotas import check_room
 from objects.store import Store
 from objects.tiers.state import Tiering
 from objects.validation import check_object, check_size
@@ -40,6 +41,7 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     check_size(body.length, store.config.limits)
     version_id = new_id()
     made = described(version_id, found, key, draft)
+    await check_room(store, bucket, key, body.length)
     taken, envelope = await take_version(store, bucket, made, body, draft)
     row = Row("put", found, key, made, conditions=draft.conditions.as_json())
     outcome = await commit_taken(store, found, row, taken)

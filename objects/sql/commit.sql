@@ -11,13 +11,15 @@
 -- `context`: who asked for the row, for `change.context`.
 --
 -- VOLATILE under READ COMMITTED: every statement inside sees what was committed before it began, so the
--- judging after the locks sees the last holder's work. Lock order: keys, buckets, segments.
+-- judging after the locks sees the last holder's work. Lock order: keys, buckets, quotas, segments.
 -- Without `wait` a lock that is held makes the row `busy`; with it the locks are taken in hash order and
 -- lock_timeout bounds the wait. Rows of one batch on one key follow each other in the order given.
 
 -- Whether the configuration a decision was made with is still the current one; NULL versioning: no bucket.
-CREATE OR REPLACE FUNCTION decision_holds(decision jsonb, OUT holds boolean, OUT versioning text)
-LANGUAGE plpgsql STABLE AS $$
+-- `limited`: the bucket or its tenant has a quota (quotas.sql).
+CREATE OR REPLACE FUNCTION check_decision(
+    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean
+) LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF decision ? 'key' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
@@ -25,8 +27,9 @@ BEGIN
                AND c.key_revision = (decision ->> 'key_revision')::bigint
                AND c.user_revision = (decision ->> 'user_revision')::bigint
                AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint,
-               b.versioning
-        INTO holds, versioning
+               b.versioning,
+               coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
+        INTO holds, versioning, limited
         FROM bucket b
         CROSS JOIN LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         LEFT JOIN caller_revisions(decision ->> 'key') c ON true
@@ -34,12 +37,13 @@ BEGIN
     ELSIF decision ? 'bucket_revision' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint,
-               b.versioning
-        INTO holds, versioning
+               b.versioning,
+               coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
+        INTO holds, versioning, limited
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
-        SELECT true, b.versioning INTO holds, versioning
+        SELECT true, b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
         FROM bucket b WHERE b.id = (decision ->> 'bucket')::uuid;
     END IF;
     holds := coalesce(holds, false);
@@ -159,6 +163,9 @@ DECLARE
     verdict record;
     holds boolean[];
     versionings text[] := '{}';
+    limited boolean[];
+    quota_busy integer[];
+    metered boolean;
     refused text[];
     d integer;
     moment timestamptz;
@@ -204,15 +211,21 @@ BEGIN
     -- Buckets, and the decisions made with them: true, false for a lock not had, NULL for one that moved.
     holds := hold_buckets(decisions, wait, n > 256);
     FOR i IN 1 .. cardinality(holds) LOOP
+        limited[i] := false;
         IF holds[i] THEN
-            verdict := decision_holds(decisions -> i - 1);
+            verdict := check_decision(decisions -> i - 1);
             versionings[i] := verdict.versioning;
             holds[i] := nullif(verdict.holds, false);
+            limited[i] := verdict.holds AND verdict.limited;
         END IF;
         bytes[i] := 0;
         objects[i] := 0;
         versions[i] := 0;
     END LOOP;
+
+    IF true = ANY (limited) THEN
+        quota_busy := hold_quotas(items, decisions, limited, wait);
+    END IF;
 
     -- Segments.
     refused := refused_segments(fresh, epochs, kinds, shared, shared_epochs);
@@ -233,6 +246,7 @@ BEGIN
                 ) WITH ORDINALITY AS r
                 WHERE r.kind = 'put' AND r.conditions IS NULL AND r.repeated IS NULL
                   AND free[r.ordinality] IS NOT FALSE AND holds[r.decision + 1]
+                  AND NOT limited[r.decision + 1]
             ), gone AS (
                 -- By arrays, not joins: planned while the table is empty, a join walks all of it for ever.
                 DELETE FROM version v
@@ -345,7 +359,8 @@ BEGIN
         body := bodies -> i - 1;
         d := (item ->> 'decision')::integer + 1;
         result := NULL;
-        IF free[i] = false OR holds[d] = false THEN
+        metered := limited[d] AND is_metered(item ->> 'kind');
+        IF free[i] = false OR holds[d] = false OR metered AND d = ANY (quota_busy) THEN
             result.outcome := 'busy';
         ELSIF holds[d] IS NULL THEN
             result.outcome := 'moved';
@@ -362,7 +377,18 @@ BEGIN
             END IF;
             -- The default of `change.context`. An assignment costs less than PERFORM.
             the_context := set_config('objstore.context', coalesce(item ->> 'context', ''), true);
-            CASE item ->> 'kind'
+            CASE (CASE WHEN metered THEN 'metered' ELSE item ->> 'kind' END)
+                WHEN 'metered' THEN
+                    -- A recount must see what this batch has deleted.
+                    FOR j IN 1 .. cardinality(holds) LOOP
+                        CONTINUE WHEN NOT limited[j] OR (bytes[j], objects[j], versions[j]) = (0, 0, 0);
+                        INSERT INTO usage_delta
+                        VALUES ((decisions -> j - 1 ->> 'bucket')::uuid, bytes[j], objects[j], versions[j]);
+                        bytes[j] := 0;
+                        objects[j] := 0;
+                        versions[j] := 0;
+                    END LOOP;
+                    result := commit_metered(item, body, versionings[d], moment, batch ? 'atomic');
                 WHEN 'put' THEN
                     made := jsonb_populate_record(NULL::version, body);
                     -- newest_version, in place: a call of it costs as much as the probe.
@@ -407,9 +433,11 @@ BEGIN
                     PERFORM segments_stored(
                         ARRAY(SELECT jsonb_array_elements_text(item -> 'stored')::uuid));
                 END IF;
-                bytes[d] := bytes[d] + result.bytes;
-                objects[d] := objects[d] + result.objects;
-                versions[d] := versions[d] + result.versions;
+                IF NOT metered THEN
+                    bytes[d] := bytes[d] + result.bytes;
+                    objects[d] := objects[d] + result.objects;
+                    versions[d] := versions[d] + result.versions;
+                END IF;
             END IF;
         END IF;
         RETURN NEXT result;
@@ -435,7 +463,11 @@ DECLARE
     outcomes commit_outcome[];
 BEGIN
     BEGIN
-        outcomes := ARRAY(SELECT c FROM commit_versions(batch, fresh, epochs, kinds, shared, shared_epochs, wait) c);
+        outcomes := ARRAY(SELECT c FROM commit_versions(
+            batch || '{"atomic": true}', fresh, epochs, kinds, shared, shared_epochs, wait) c);
+        IF NOT EXISTS (SELECT FROM unnest(outcomes) o WHERE o.outcome <> 'done') THEN
+            outcomes := check_atomic_quotas(batch, outcomes);
+        END IF;
         IF EXISTS (SELECT FROM unnest(outcomes) o WHERE o.outcome <> 'done') THEN
             RAISE SQLSTATE 'OB001';
         END IF;

@@ -57,6 +57,28 @@ def test_a_tenant_sees_nothing_of_another(site, api, other, root, bucket):
     assert "health" not in overview
 
 
+def test_limits_are_edited_in_the_dashboard_and_the_admin(api, root, bucket):
+    mine, key = session(api.user), api.signer.access_key
+    api.s3("PUT", f"/{bucket}/a", b"x" * 1024)
+    page = f"/ui/buckets/{bucket}/limits/"
+    assert "Give a size" in mine.post(page, {"quota_bytes": "lots"}).text
+    mine.post(page, {"quota_bytes": "2 kb", "rate_limit": "1"})
+    assert "1\xa0KiB of 2\xa0KiB" in mine.get(f"/ui/buckets/{bucket}/settings/").text
+    mine.post(f"/ui/access/keys/{key}/limits/", {"rate_limit": "5/s"})
+    assert AccessKey.objects.get(pk=key).rate_limit == 5
+    assert "role operator" in mine.post("/ui/access/limits/", {"quota_objects": "9"}).text
+
+    root.post(reverse("admin:tenant_limits", args=[api.tenant.pk]), {"quota_objects": "1,000"})
+    assert "1 of 1,000 objects" in mine.get("/ui/access/limits/").text
+    shown = root.get(reverse("admin:tenants_tenant_change", args=[api.tenant.pk]))
+    assert "1 of 1,000 objects" in shown.text
+    row = Bucket.objects.get(name=bucket)
+    root.post(reverse("admin:bucket_limits", args=[row.pk]), {"quota_bytes": ""})
+    root.post(reverse("admin:access_key_limits", args=[key]), {"rate_limit": "none"})
+    assert not Bucket.objects.filter(name=bucket, quota_bytes__isnull=False).exists()
+    assert AccessKey.objects.get(pk=key).rate_limit is None
+
+
 def test_a_tenant_cannot_change_another(api, other):
     mine, key = session(api.user), other.user.keys.first().pk
     assert mine.post("/ui/access/", {"do": "delete", "item": key}).status_code == 404

@@ -13,11 +13,12 @@ from buckets.models import FAST, STRICT, Bucket
 from core.config import config
 from django_common.commands import ACTOR, Answer, NounCommand, Options
 from storage_nodes.policy import policy
-from tenants import accounts
+from tenants import accounts, limits
+from tenants.management import limit_options
 
 
 class Command(NounCommand):
-    help = "Create, delete and list buckets, and set their storage, encryption and lock."
+    help = "Create, delete and list buckets, and set their storage, encryption, lock and limits."
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a bucket.")
@@ -26,13 +27,14 @@ class Command(NounCommand):
         create.add_argument("--storage-policy", metavar="POLICY", help="ec-K-M or rep-N.")
         create.add_argument("--ack", choices=(FAST, STRICT))
         protection.add_options(create)
+        limit_options.add_options(create)
         delete = self.verb("delete", self.delete, "Delete an empty bucket.")
         delete.add_argument("name", metavar="NAME")
         listed = self.verb("list", self.list, "List all buckets, or a tenant's.")
         listed.add_argument("--tenant", metavar="NAME")
         self.verb("show", self.show, "Show one bucket.").add_argument("name", metavar="NAME")
         setting = self.verb(
-            "set", self.set, "Set the storage, encryption or retention of new writes."
+            "set", self.set, "Set limits, or the storage, encryption or retention of new writes."
         )
         setting.add_argument("name", metavar="NAME")
         setting.add_argument(
@@ -44,10 +46,11 @@ class Command(NounCommand):
             help="Small objects are acknowledged when two copies are durable, or all three.",
         )
         protection.add_options(setting)
+        limit_options.add_options(setting)
 
     @transaction.atomic
     def create(self, options: Options) -> Answer:
-        control.create(
+        created = control.create(
             accounts.find_tenant(options["tenant"] or config().cluster.tenant).id,
             options["name"],
             region=config().s3.region,
@@ -56,6 +59,7 @@ class Command(NounCommand):
             actor=ACTOR,
         )
         protection.apply(options["name"], options)
+        control.set_limits(created.id, limit_options.changes(options), actor=ACTOR)
         return _details(options["name"])
 
     def delete(self, options: Options) -> Answer:
@@ -79,17 +83,20 @@ class Command(NounCommand):
     @transaction.atomic
     def set(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("storage_policy", "ack") if options[name]}
-        if not (given or any(options[name] for name in protection.OPTIONS)):
+        new_limits = limit_options.changes(options)
+        if not (given or new_limits or any(options[name] for name in protection.OPTIONS)):
             raise CommandError("Specify --storage-policy, --ack or another setting.")
         bucket = _find(options["name"])
         if given:
             control.set_durability(bucket.id, **given, actor=ACTOR)
         protection.apply(bucket.name, options)
+        control.set_limits(bucket.id, new_limits, actor=ACTOR)
         return _details(bucket.name)
 
 
 def _details(name: str) -> dict[str, Any]:
-    return _line(_find(name)) | protection.describe(name)
+    bucket = _find(name)
+    return _line(bucket) | protection.describe(name) | limits.describe(bucket)
 
 
 def _find(name: str) -> Bucket:

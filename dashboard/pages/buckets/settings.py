@@ -15,6 +15,7 @@ from dashboard.pages.buckets.fields import (
     number,
 )
 from dashboard.router import page
+from rest.configuration import Json
 
 
 class VersioningForm(SettingsForm):
@@ -51,6 +52,9 @@ class BucketTagsForm(SettingsForm):
 class GeneralSettingsView(SettingsPage):
     tab = template = "settings"
     cards = (VersioningForm, StorageForm, BucketTagsForm)
+
+    def context(self) -> Json:
+        return {"limits": self.if_allowed("limits")}
 
 
 @page("buckets/<str:bucket>/reencode/", "bucket_reencode")

@@ -1,4 +1,4 @@
-"""`manage.py key create|list|rotate|disable|enable|delete`."""
+"""`manage.py key create|list|show|set|rotate|disable|enable|delete`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from django.core.management.base import CommandError
 
 from core import clock
 from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
-from tenants import accounts, credentials
+from tenants import accounts, credentials, limits
+from tenants.management import limit_options
 from tenants.values import Issued, KeyView
 
 
@@ -35,7 +36,11 @@ class Command(NounCommand):
             default=0.0,
             help="Seconds for which the old key stays valid.",
         )
+        setting = self.verb("set", self.set, "Set a key's rate limit.")
+        setting.add_argument("key", metavar="KEY")
+        limit_options.add_options(setting, "rate_limit")
         for verb, does, says in (
+            ("show", self.show, "Show a key and its rate limit."),
             ("disable", self.disable, "Disable a key immediately."),
             ("enable", self.enable, "Enable a disabled key."),
             ("delete", self.delete, "Delete a key."),
@@ -63,6 +68,15 @@ class Command(NounCommand):
         return _told(
             credentials.rotate(options["key"], ACTOR, now=clock.now(), keep_s=options["keep_s"])
         )
+
+    def show(self, options: Options) -> Answer:
+        key = credentials.find_key(options["key"])
+        return _shown(KeyView.of(key)) | limits.describe(key)
+
+    def set(self, options: Options) -> Answer:
+        changes = limit_options.changes(options, required=True)
+        limits.set_for_key(credentials.find_key(options["key"]), changes, ACTOR)
+        return self.show(options)
 
     def disable(self, options: Options) -> Answer:
         return _shown(credentials.disable(options["key"], ACTOR))

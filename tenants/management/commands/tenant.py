@@ -1,9 +1,10 @@
-"""`manage.py tenant create|list|suspend|resume`."""
+"""`manage.py tenant create|list|show|set|suspend|resume`."""
 
 from __future__ import annotations
 
 from django_common.commands import ACTOR, Answer, NounCommand, Options
-from tenants import accounts
+from tenants import accounts, limits
+from tenants.management import limit_options
 
 
 class Command(NounCommand):
@@ -17,6 +18,11 @@ class Command(NounCommand):
         create.add_argument("--access-key", help="Use this root key instead of a generated one.")
         create.add_argument("--secret-key", help="Use this secret instead of a generated one.")
         self.verb("list", self.list, "List all tenants.")
+        show = self.verb("show", self.show, "Show a tenant's limits and usage.")
+        show.add_argument("name", metavar="NAME")
+        setting = self.verb("set", self.set, "Set a tenant's quotas or rate limit.")
+        setting.add_argument("name", metavar="NAME")
+        limit_options.add_options(setting)
         for verb, says in (
             ("suspend", "Suspend a tenant, rejecting all its requests."),
             ("resume", "Reactivate a suspended tenant."),
@@ -56,6 +62,15 @@ class Command(NounCommand):
             }
             for tenant in accounts.tenants()
         ]
+
+    def show(self, options: Options) -> Answer:
+        tenant = accounts.find_tenant(options["name"])
+        return {"name": tenant.name, "account_id": tenant.account_id, **limits.describe(tenant)}
+
+    def set(self, options: Options) -> Answer:
+        changes = limit_options.changes(options, required=True)
+        limits.set_for_tenant(accounts.find_tenant(options["name"]), changes, ACTOR)
+        return self.show(options)
 
     def suspend(self, options: Options) -> Answer:
         suspended = options["verb"] == "suspend"

@@ -1,0 +1,200 @@
+"""Quotas of buckets and tenants, through S3, REST and the commands."""
+
+import io
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from django.core.management import call_command
+
+from core.db.pools import Lanes
+from core.errors import QuotaExceeded
+from core.io import bridge
+from core.observability import metrics
+from django_common import statements
+from objects.authorization import look_up
+from objects.ingest.draft import Draft
+from objects.metadata.commits import Commits, Row
+from objects.services import write
+from tenants import limits
+from tenants.models import Audit
+from tests.rest.boto import read, refused, upload_parts
+from workers import gauges
+from workers.usage import FOLD
+
+MIB = 1 << 20
+
+
+def limit(api, bucket, **changes):
+    return api.patch(f"buckets/{bucket}/limits", changes, expect=200).json()
+
+
+def used(api, bucket):
+    shown = api.get(f"buckets/{bucket}/limits", expect=200).json()
+    return shown["used_bytes"], shown["used_objects"]
+
+
+def put(api, bucket, key, size):
+    return api.s3("PUT", f"/{bucket}/{key}", b"x" * size).status
+
+
+def command(*words):
+    out = io.StringIO()
+    call_command(*words, "--json", stdout=out)
+    return json.loads(out.getvalue())
+
+
+def empty_put(api, bucket, key, size):
+    """A commit row that claims a size, without bytes."""
+    found = bridge.run(look_up(api.site.store, api.signer.access_key, bucket))
+    body = write.described(write.new_id(), found, key, Draft())
+    return Row("put", found, key, body | {"size": size, "etag": "0" * 32, "extents": []})
+
+
+def test_two_of_eleven_puts_fit(api, bucket):
+    assert command("bucket", "set", bucket, "--quota", "2MiB")["quota_bytes"] == 2 * MIB
+
+    assert [put(api, bucket, n, MIB) for n in range(11)] == [200] * 2 + [403] * 9
+    assert used(api, bucket) == (2 * MIB, 2)
+
+    assert command("bucket", "set", bucket, "--quota", "none")["quota_bytes"] is None
+    assert put(api, bucket, "more", MIB) == 200
+    limit(api, bucket, quota_bytes=3 * MIB)
+    assert put(api, bucket, "byte", 1) == 403
+    assert Audit.objects.filter(action="bucket.limits", subject=bucket).count() == 3
+
+
+@pytest.mark.parametrize("unit", [1, MIB])
+def test_an_overwrite_counts_its_difference(api, s3, bucket, unit):
+    limit(api, bucket, quota_bytes=3 * unit, quota_objects=1)
+
+    assert [put(api, bucket, "a", n * unit) for n in (2, 3, 4)] == [200, 200, 403]
+    assert len(read(s3, bucket, "a")) == 3 * unit
+    assert put(api, bucket, "empty", 0) == 403
+    limit(api, bucket, quota_bytes=0)
+    assert put(api, bucket, "a", 2 * unit) == 200
+
+
+def test_deletes_work_over_quota_and_make_room(api, s3, versioned):
+    first = s3.put_object(Bucket=versioned, Key="a", Body=b"12345")["VersionId"]
+    limit(api, versioned, quota_bytes=0, quota_objects=0)
+
+    marker = s3.delete_object(Bucket=versioned, Key="a")["VersionId"]
+    s3.delete_object(Bucket=versioned, Key="a", VersionId=marker)
+    assert used(api, versioned) == (5, 1)
+
+    limit(api, versioned, quota_bytes=9, quota_objects=None)
+    assert put(api, versioned, "a", 5) == 403
+    s3.delete_object(Bucket=versioned, Key="a", VersionId=first)
+    assert put(api, versioned, "a", 9) == 200
+
+
+def test_open_parts_count_until_they_are_completed_or_aborted(api, s3, bucket, small_parts):
+    limit(api, bucket, quota_bytes=10)
+    where = {"Bucket": bucket, "Key": "open"}
+    where["UploadId"] = s3.create_multipart_upload(**where)["UploadId"]
+    for size in (6, 8):
+        s3.upload_part(**where, PartNumber=1, Body=b"x" * size)
+
+    with refused("QuotaExceeded", "bucket's quota of bytes"):
+        s3.upload_part(**where, PartNumber=2, Body=b"xxx")
+    assert put(api, bucket, "a", 3) == 403
+    s3.abort_multipart_upload(**where)
+    upload_parts(s3, bucket, "whole", [b"12345", b"67890"])
+    assert used(api, bucket) == (10, 1)
+
+    limit(api, bucket, quota_bytes=None, quota_objects=1)
+    with refused("QuotaExceeded", "objects"):
+        upload_parts(s3, bucket, "second", [b"1"])
+    assert used(api, bucket) == (11, 1)
+
+
+def test_a_full_bucket_refuses_copies_and_allows_moves(api, s3, bucket):
+    limit(api, bucket, quota_bytes=5)
+    put(api, bucket, "a", 5)
+
+    def batch(operation):
+        item = {"bucket": bucket, "key": "a", "dest_key": "b"}
+        return api.post("batch", {"operation": operation, "operations": [item]}).text
+
+    with refused("QuotaExceeded"):
+        s3.copy_object(Bucket=bucket, Key="b", CopySource=f"{bucket}/a")
+    assert "QuotaExceeded" in batch("copy")
+    batch("move")
+    assert (read(s3, bucket, "b"), used(api, bucket)) == (b"xxxxx", (5, 1))
+
+
+def test_a_tenant_quota_spans_its_buckets_and_only_operators_set_it(api, operator, bucket):
+    path, second = f"tenants/{api.tenant.name}/limits", api.new_bucket()
+    put(api, bucket, "before", 4)
+    api.patch(path, {"quota_bytes": 10}, expect=403)
+    operator.patch(path, {"quota_bytes": 10}, expect=200)
+
+    assert [put(api, second, "a", size) for size in (7, 6)] == [403, 200]
+    refusal = api.put(f"buckets/{bucket}/objects/b", b"x", expect=403).json()
+    assert (refusal["code"], "tenant's" in refusal["detail"]) == ("QuotaExceeded", True)
+    assert command("tenant", "show", api.tenant.name)["used_bytes"] == 10
+
+    statements.rows(FOLD, batch=10_000)
+    gauges.measure()
+    assert metrics.quota_used.values["tenant", api.tenant.name, "bytes"] == 1
+    api.s3("DELETE", f"/{bucket}/before")
+    assert put(api, second, "c", 4) == 200
+
+
+def test_a_refusal_leaves_the_rest_of_its_batch(api, other, bucket, site):
+    limit(api, bucket, quota_bytes=10)
+    rows = [empty_put(api, bucket, key, size) for key, size in (("a", 6), ("b", 6), ("c", 4))]
+    rows.insert(2, empty_put(other, other.new_bucket(), "free", 100))
+
+    outcomes = bridge.run(site.store.commits._send(rows))
+
+    assert [one.outcome for one in outcomes] == ["done", "quota bucket bytes", "done", "done"]
+    assert used(api, bucket) == (10, 2)
+
+
+def test_concurrent_gateways_fill_a_quota_exactly(api, site):
+    buckets = [api.new_bucket(), api.new_bucket()]
+    command("tenant", "set", api.tenant.name, "--quota-objects", "25")
+    rows = [empty_put(api, buckets[n % 2], str(n), 1) for n in range(60)]
+
+    async def gateways():
+        lanes = [Lanes(site.store.config.database) for _ in range(3)]
+        return lanes, [Commits(one, connections=2, waiting=1) for one in lanes]
+
+    lanes, commits = bridge.run(gateways())
+    try:
+        with ThreadPoolExecutor(12) as pool:
+            sent = pool.map(lambda n: bridge.run(commits[n % 3].commit(rows[n], None)), range(60))
+            outcomes = sorted(one.outcome for one in sent)
+    finally:
+        for one in lanes:
+            bridge.run(one.close())
+
+    assert outcomes == ["done"] * 25 + ["quota tenant objects"] * 35
+
+
+def test_a_large_body_is_refused_unread(api, bucket, site):
+    class Unreadable:
+        length = 64 * MIB
+
+    limit(api, bucket, quota_bytes=MIB)
+    found = bridge.run(look_up(site.store, api.signer.access_key, bucket))
+
+    with pytest.raises(QuotaExceeded):
+        bridge.run(write.put(site.store, found, "large", Unreadable(), Draft()))
+
+
+@pytest.mark.parametrize(
+    "body", [{"quota_bytes": -1}, {"quota_objects": 1 << 70}, {"rate_limit": 0}, {"quota": 1}]
+)
+def test_invalid_limits_are_refused(api, bucket, body):
+    api.patch(f"buckets/{bucket}/limits", body, expect=400)
+
+
+def test_limits_are_read_as_people_type_them():
+    assert limits.parse("quota_bytes", " 1.5 gb ") == 1536 * MIB
+    assert limits.parse("quota_bytes", limits.size_text(1536 * MIB)) == 1536 * MIB
+    assert limits.parse("quota_objects", "1,000,000") == 10**6
+    assert limits.parse("rate_limit", "100/s") == 100
+    assert limits.parse("rate_limit", "None") is None
