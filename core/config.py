@@ -61,7 +61,7 @@ class Database:
 
 @dataclass(frozen=True, kw_only=True)
 class Redis:
-    """Redis delivers job ids and holds no durable state."""
+    """Redis delivers job ids, counts rate limits, and holds no durable state."""
     url: str = setting("", "Redis URL. If empty, `objstore run` starts an embedded server.", env="REDIS_URL")
 
 
@@ -268,6 +268,7 @@ class Limits:
     part_min_bytes: int = setting("5MiB", "Minimum size of a multipart upload part, except the last.", kind=text.size)
     header_bytes: int = setting("16KiB", "Maximum size of a request's header values.", kind=text.size_within("4KiB", "64KiB"))
     buckets: int = setting("1000", "Maximum number of buckets per tenant.", kind=text.positive)
+    overload_latency_s: float = setting("2", "When most small requests take longer than this or time out, the busiest tenants get 503 SlowDown. 0 turns this adaptive limit off.")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -27,6 +27,7 @@ from objects.metadata.commits import Commits, Outcome, Row
 from objects.metadata.found import Found, Question
 from objects.metadata.identities import buckets, callers
 from objects.metadata.lookup import Lookups
+from objects.rate_limits.limiter import RateLimiter
 from objects.recent import Recent
 from objects.segments import Segments
 from storage_nodes.segments import Segments as DriveSegments
@@ -47,7 +48,7 @@ class Store:
 
     __slots__ = (
         "_asking", "_control", "_threads", "access_logs", "commits", "config", "intake",
-        "keyring", "lanes", "lookups", "recent", "segments",
+        "keyring", "lanes", "limiter", "lookups", "recent", "segments",
     )  # fmt: skip
 
     def __init__(self, config: Config, lanes: Lanes, segments: Segments) -> None:
@@ -69,6 +70,7 @@ class Store:
         )
         self.access_logs = LogBuffer(config.bucket_logs.interval_s)
         self.keyring = Keyring(lanes, config.kms.timeout_s)
+        self.limiter = RateLimiter(config)
         self.recent = Recent(config.caches.bodies)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
         self._control = ThreadPoolExecutor(_CONTROL_THREADS, "control")
@@ -96,6 +98,7 @@ class Store:
         await self.access_logs.flush()
         await self.commits.drain()
         await self.lookups.drain()
+        await self.limiter.close()
         await self.segments.close()
         await self.lanes.close()
         self.intake.together.close()

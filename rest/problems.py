@@ -52,7 +52,7 @@ def response_for(error: Exception) -> HttpResponse:
         return problem(error.status_code, type(error).__name__, str(error.detail))
     known = _as_store_error(error)
     shown = known.public
-    if shown.status >= 500:
+    if shown.status >= 500 and not isinstance(known, errors.RateLimited):
         log.error("REST request failed", exc_info=error)
     detail = known.message if shown is type(known) else shown.says
     if shown is errors.NotModified:

@@ -29,7 +29,7 @@ from objects.access.request import ClientInfo
 from objects.metadata.found import Found
 from objects.services.requester import Requester
 from objects.store import Store
-from rest import problems
+from rest import problems, rate_limits
 from rest.access_log import LoggedRequest, Outcome
 from rest.authentication import BearerAuthentication, ConsoleAuthentication
 from rest.parsers import AlwaysJson, BoundedJsonParser
@@ -161,10 +161,28 @@ class ApiView(APIView):
 
 class DataView(ApiView):
     role: ClassVar[str | None] = None
+    unlimited_methods: ClassVar[tuple[str, ...]] = ()
+    # None if rate limits do not apply to the request.
+    _counted_buckets: set[UUID | None] | None = None
 
     def setup(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
         super().setup(request, *args, **kwargs)
         self.logged = LoggedRequest(self)
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        super().initial(request, *args, **kwargs)
+        # A page makes many calls in process, and must stay usable at any limit.
+        if self.context.origin == "rest" and request.method not in self.unlimited_methods:
+            bucket = self.kwargs.get("bucket")
+            counted = call(rate_limits.admit, self.credential, bucket, self.client())
+            self._counted_buckets = {counted}
+
+    def count_against(self, found: Found) -> None:
+        """Apply the rate limit of a bucket that the request may use, unless that has been done."""
+        bucket, counted = found.bucket, self._counted_buckets
+        if bucket and bucket.rate_limit and counted is not None and bucket.id not in counted:
+            counted.add(bucket.id)
+            call(lambda store: store.limiter.admit_to_bucket(self.credential, bucket))
 
     def finished(self, outcome: Outcome) -> None:
         if not getattr(outcome, "is_pending", False):
@@ -209,7 +227,7 @@ class DataView(ApiView):
     ) -> Found:
         """`objects.authorization.authorize` for this request."""
         found = call(
-            authorization.authorize,
+            rate_limits.observed(authorization.authorize),
             self.credential,
             action,
             bucket,
@@ -221,4 +239,6 @@ class DataView(ApiView):
         )
         if bucket == self.kwargs.get("bucket"):
             self.logged.bucket = found.bucket
+        if action != "s3:CreateBucket":
+            self.count_against(found)
         return found

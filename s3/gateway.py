@@ -25,13 +25,14 @@ from core.errors import (
     BadRequest,
     IncompleteBody,
     InvalidRequest,
+    RateLimited,
     RequestHeaderSectionTooLarge,
     RequestTimeout,
     SlowDown,
     StoreError,
 )
 from core.io.progress import StallWatchdog
-from core.io.streams import EMPTY
+from core.io.streams import EMPTY, Whole
 from core.observability import metrics
 from objects.access_logs.delivery import is_logged
 from objects.store import Store
@@ -118,28 +119,36 @@ class Gateway:
         incoming: Incoming | None = None
         reply: Reply | None = None
         status = _BROKEN
+        overloaded = self._inflight > self._inflight_cap
+        client_s = 0.0  # spent waiting for the request's body
         try:
             try:
                 repeated = request_headers.read(call, self._header_bytes)
-                if self._inflight > self._inflight_cap:
+                if overloaded:
                     metrics.rate_rejected.add()
                     raise SlowDown()
-                metrics.rate_accepted.add()
                 self._aim(call, scope)
                 with self._stalls.watch():
                     await self._gate.admit(call, self._store, repeated)
                     _attribute_changes(call)
                     request_headers.drop_ours(call.headers)
                     incoming = self._framing.incoming(call, receive)
-                    call.body = await self._framing.payload(call, incoming, call.operation.body)
+                    reading_from = monotonic()
+                    try:
+                        call.body = await self._framing.payload(call, incoming, call.operation.body)
+                    finally:
+                        client_s = monotonic() - reading_from
                     try:
                         reply = await call.operation.handler(call, self._store)
                     except StoreError as why:
                         await reconsider(call, self._store, why)
                         reply = await call.operation.handler(call, self._store)
                 headers = self._headers(call, reply, incoming)
+                self._admitted(call, client_s, None)
             except Exception as why:
                 error = unexpected(why)
+                if not (overloaded or isinstance(error, RateLimited)):
+                    self._admitted(call, client_s, error)
                 if error is not why:
                     log.exception("request failed", extra={"request_id": call.request_id})
                 reply = await self._error_reply(call, error, incoming, receive)
@@ -220,6 +229,13 @@ class Gateway:
             call.operation = query_api.OPERATION
         else:
             call.operation = self._find(call.method, level, call.query, call.headers)
+
+    def _admitted(self, call: Call, client_s: float, error: StoreError | None) -> None:
+        """Count a request that no limit refused. The time of a small one shows the store's load."""
+        metrics.rate_accepted.add()
+        name = call.operation.name
+        if name in _SAMPLED or (name == "PutObject" and isinstance(call.body, Whole)):
+            self._store.limiter.adaptive.observe(monotonic() - call.started - client_s, error)
 
     def _error(self, call: Call, error: StoreError) -> Reply:
         metrics.errors.add((error.code, call.operation.name))
@@ -355,6 +371,7 @@ _UNMATCHED = Operation(
     rechecked=False,
 )
 _UPLOADS = frozenset({"PutObject", "UploadPart"})
+_SAMPLED = frozenset({"GetObject", "HeadObject", "DeleteObject"})
 _PROBES = frozenset({b"/health", b"/ready"})
 
 

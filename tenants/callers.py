@@ -14,13 +14,18 @@ from tenants.keyring import Keyring, keyring
 from tenants.models import AccountUser
 from tenants.policy.parser import ARN_PREFIX, compile_policy
 from tenants.policy.statements import Policy
-from tenants.principal import Caller
+from tenants.principal import Caller, RateLimit
 
-# Starts with the revisions of the credential, its user and its tenant.
+# Starts with the revisions of the credential, its user and its tenant. Temporary credentials have
+# the rate limit of the key that they came from.
 CALLER = """
 SELECT k.revision, u.revision, t.revision, c.id, k.secret, k.enabled, k.expires_at, k.scope,
        u.id, u.name, u.is_root, u.policy::text, t.id, t.account_id, t.canonical_id,
-       t.display_name, u.suspended OR t.suspended, t.name, iam_details(c.id, u.id)
+       t.display_name, u.suspended OR t.suspended, t.name, iam_details(c.id, u.id), t.rate_limit,
+       (SELECT ARRAY[id, rate_limit::text] FROM access_key
+        WHERE id = coalesce(
+            (SELECT source_key_id FROM iam_session
+             WHERE id = substr(c.id, 9) AND starts_with(c.id, 'session:')), c.id))
 FROM (SELECT %s::text AS id) c,
      LATERAL (SELECT revision, user_id, enabled, expires_at, NULL AS scope, secret
                 FROM access_key WHERE id = c.id
@@ -42,8 +47,13 @@ def caller_from_row(row: Sequence[Any], keys: Keyring) -> Caller:
     (
         key_id, sealed, enabled, expires_at, scope, user_id, user_name, is_root, policy,
         tenant_id, account_id, canonical_id, display_name, suspended, tenant_name, details,
+        tenant_rate, signing_key,
     ) = row[3:]  # fmt: skip
+    limits = [RateLimit("tenant", tenant_id.hex, tenant_rate)] if tenant_rate else []
+    if signing_key and signing_key[1]:
+        limits.append(RateLimit("key", signing_key[0], int(signing_key[1])))
     fields = {
+        "rate_limits": tuple(limits),
         "key_id": key_id,
         "secret": "" if sealed is None else keys.open(sealed, key_id),
         "enabled": enabled,

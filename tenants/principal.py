@@ -12,6 +12,7 @@ import hmac
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import NamedTuple
 from uuid import UUID
 
 from core.errors import InvalidToken
@@ -32,6 +33,14 @@ class Session:
     claims: Mapping[str, Sequence[str]]
 
 
+class RateLimit(NamedTuple):
+    """The requests per second of the tenant, key or bucket (`scope`) with that id."""
+
+    scope: str
+    name: str
+    rate: float
+
+
 class Caller:
     """One credential with its user and tenant, as of one revision. Cached; never changed."""
 
@@ -49,6 +58,7 @@ class Caller:
         "names",
         "own_names",
         "policy",
+        "rate_limits",
         "scope",
         "secret",
         "session",
@@ -80,6 +90,7 @@ class Caller:
         tags: Mapping[str, str] | None = None,
         iam_policy: Policy | None = None,
         session: Session | None = None,
+        rate_limits: tuple[RateLimit, ...] = (),
     ) -> None:
         self.key_id = key_id
         self.secret = secret
@@ -99,6 +110,7 @@ class Caller:
         # `policy` decides about S3, and this about IAM and STS.
         self.iam_policy = iam_policy or Policy([])
         self.session = session
+        self.rate_limits = rate_limits
         # For a role's session, `user_id` and `user_name` are those of the role.
         kind = "role" if self.is_role else "user"
         self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else kind + path + user_name)

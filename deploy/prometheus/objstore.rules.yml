@@ -21,7 +21,10 @@ groups:
         annotations: {summary: "Cluster metrics are missing: the dispatcher or the database is down."}
 
       - alert: ObjstoreErrors
-        expr: sum(rate(s3_requests_total{status=~"5.."}[5m])) > 0.01 * sum(rate(s3_requests_total[5m]))
+        expr: |
+          sum(rate(s3_requests_total{status=~"5.."}[5m]))
+            - (sum(rate(s3_errors_total{error_type="RateLimited"}[5m])) or vector(0))
+            > 0.01 * sum(rate(s3_requests_total[5m]))
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "More than 1% of requests fail with a server error."}
@@ -35,10 +38,18 @@ groups:
         annotations: {summary: "The p99 latency of {{ $labels.operation }} is above 5 s."}
 
       - alert: ObjstoreOverloaded
-        expr: sum(rate(s3_rate_limit_rejected_total[5m])) > 0
+        expr: |
+          sum(rate(s3_rate_limit_rejected_total[5m]))
+            - (sum(rate(objstore_rate_limit_refusals_total{scope!="adaptive"}[5m])) or vector(0)) > 0.001
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "Requests are being rejected at the in-flight limit."}
+        annotations: {summary: "Requests are being rejected by the in-flight limit or the adaptive limit."}
+
+      - alert: ObjstoreRateLimited
+        expr: sum by (scope) (rate(objstore_rate_limit_refusals_total{scope!="adaptive"}[5m])) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Clients keep exceeding the rate limit of a {{ $labels.scope }}."}
 
       - alert: ObjstoreQuotaNearlyFull
         expr: objstore_quota_used_ratio > 0.9

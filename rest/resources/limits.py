@@ -60,6 +60,7 @@ class TenantLimitsView(ApiView):
 @route("buckets/<str:bucket>/limits")
 class BucketLimitsView(DataView):
     change_role = Role.TENANT_ADMIN
+    unlimited_methods = ("GET", "PATCH")
 
     @extend_schema(responses=LimitsSerializer)
     def get(self, request: Request, bucket: str) -> Response:
@@ -70,7 +71,7 @@ class BucketLimitsView(DataView):
 
     @extend_schema(request=LimitsSerializer, responses=LimitsSerializer)
     def patch(self, request: Request, bucket: str) -> Response:
-        """Change the given limits. For the owner's admins and operators; never rate limited."""
+        """Change the given limits. For the owner's admins and operators."""
         row = Bucket.objects.filter(name=bucket, tenant__in=self.identity.tenants()).first()
         if row is None:
             raise NoSuchBucket(bucket_name=bucket)

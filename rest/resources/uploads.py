@@ -128,6 +128,7 @@ class UploadPartView(DataView):
         upload, found = call(
             concurrent_upload.authorize_part, self.requester, upload_id, part_number
         )
+        self.count_against(found)
         sent = transfers.headers_of(request)
         options_of(sent, ())
         size, draft = upload.size_of(part_number), Draft(content_md5=content_md5(sent))

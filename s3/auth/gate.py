@@ -4,7 +4,8 @@ Here: which form of signature a request uses, what it must contain, whether it h
 known of key and bucket that is judged. Not here: the arithmetic of signatures (core.signing.sigv4),
 the judgement (s3.auth.judgement), bodies (s3.request.framing).
 
-Order of checks: form and clock, the key, the signature, the bucket, the expected owner, the right.
+Order of checks: form and clock, the key, the signature, the bucket, the expected owner, the right,
+the rate limits.
 
 Promise: no call is refused upon what was remembered, and none is admitted upon it but where its
 commit checks every revision again (`Operation.rechecked`; ADR 0015).
@@ -33,9 +34,10 @@ from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
 from objects.authorization import check_standing
 from objects.metadata.found import Found, Question
+from objects.rate_limits.limiter import RateLimiter
 from objects.services.presign import MAX_EXPIRES_S, signing_secret
 from s3.auth import signature_v2
-from s3.auth.judgement import Recheck, judge, may_begin_again
+from s3.auth.judgement import Recheck, judge, judge_or_count, may_begin_again, usable_bucket
 from s3.request import hoisted
 from s3.request.target import Hosts
 from s3.wire import Call
@@ -55,6 +57,8 @@ Claim = sigv2.Claim | sigv4_claim.Claim
 
 class Looks(Protocol):
     """What the gate needs of a store."""
+
+    limiter: RateLimiter
 
     async def look(self, question: Question) -> Found: ...
 
@@ -108,6 +112,7 @@ class Gate:
                 "REST-HEADER" if "authorization" in call.headers else "REST-QUERY-STRING"
             )
             call.signature_version = "AWS" if type(claim) is sigv2.Claim else sigv4_claim.ALGORITHM
+        store.limiter.refuse_if_blocked(access_key, call.bucket)
         version_id = call.query.get("versionId") if call.query else None
         malformed: InvalidArgument | None = None
         try:
@@ -125,8 +130,9 @@ class Gate:
             found = call.found = await store.look(question)
             if claim is not None:
                 self._authenticate(call, claim, payload_hash, found.caller)
-            judge(operation, call, found)
+            await judge_or_count(call, found, store.limiter)
         call.found = found
+        await store.limiter.admit(call.caller, usable_bucket(call, found))
         if malformed is not None:
             raise malformed
         if call.method not in _READS:

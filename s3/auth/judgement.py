@@ -7,6 +7,7 @@ Not here: who signed (s3.auth.gate), policies (objects.authorization), the check
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Protocol
 
 from buckets.values import BucketView
@@ -20,6 +21,7 @@ from core.errors import (
 from core.io.streams import SMALL, Whole
 from objects import authorization
 from objects.metadata.found import Found, Question
+from objects.rate_limits.limiter import RateLimiter
 from s3.wire import Call, Operation
 
 _OF_INITIATOR = frozenset({"AbortMultipartUpload", "ListParts"})
@@ -89,6 +91,34 @@ def judge(operation: Operation, call: Call, found: Found) -> None:
             # SDKs discover a bucket's region with an anonymous HEAD.
             error.headers = (("x-amz-bucket-region", bucket.region),)
         raise
+
+
+async def judge_or_count(call: Call, found: Found, limiter: RateLimiter) -> None:
+    """`judge`. A refused request counts against its caller's rate limits, but not the bucket's."""
+    try:
+        judge(call.operation, call, found)
+    except StoreError:
+        await limiter.admit(call.caller, None)
+        raise
+
+
+def usable_bucket(call: Call, found: Found) -> BucketView | None:
+    """The bucket whose rate limit a judged request counts against.
+
+    A stranger can pass `judge` without any right: by asking to create the bucket, or with a
+    request that its handler decides about.
+    """
+    bucket, caller, operation = found.bucket, found.caller, call.operation
+    if bucket is None or (caller is not None and caller.tenant_id == bucket.tenant_id):
+        return bucket
+    if operation.action == "s3:CreateBucket":
+        return None
+    if bucket.rate_limit is None or not _is_left_to_handler(operation, call, found, bucket):
+        return bucket
+    actions = (operation.action, "s3:PutObject", "s3:ListBucket")
+    keys = (call.key, call.key, None)
+    decisions = map(partial(authorization.explain, found, call), actions, keys)
+    return bucket if any(decision.allowed for decision in decisions) else None
 
 
 def _is_left_to_handler(operation: Operation, call: Call, found: Found, bucket: BucketView) -> bool:

@@ -14,7 +14,7 @@ from core.signing.sigv4_claim import ALGORITHM
 from objects.authorization import check_standing
 from objects.metadata.found import Question
 from objects.store import Store
-from s3.auth.judgement import Recheck, judge
+from s3.auth.judgement import Recheck, judge_or_count
 from s3.auth.post_policy import FormSignature, PostPolicy
 from s3.handlers.described import SYSTEM_HEADERS
 from s3.handlers.object_write import put_object
@@ -52,7 +52,8 @@ async def post_object(call: Call, store: Store) -> Reply:
     call.headers = _as_headers(fields) | kept
     if sum(map(len, call.headers.values())) > store.config.limits.header_bytes:
         raise RequestHeaderSectionTooLarge(max_header_size_allowed=store.config.limits.header_bytes)
-    judge(call.operation, call, call.found)
+    await judge_or_count(call, call.found, store.limiter)
+    await store.limiter.admit(call.caller, call.found.bucket)
     call.found.check = Recheck(call.operation, call)
     call.body = await announced(
         form, expected=None, limit=max_bytes, directory=store.config.home / "tmp"

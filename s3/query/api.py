@@ -84,6 +84,7 @@ async def _authenticated(call: Call, store: Store, service: str, body: bytes) ->
         metrics.auth_failure.add()
         raise
     metrics.auth_success.add()
+    await store.limiter.admit(caller, None)
     if context := request_context.current.get():
         context.principal = caller.key_id
     return caller

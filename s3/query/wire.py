@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import parse_qsl
 
-from core.errors import StoreError, ValidationError
+from core.errors import RateLimited, StoreError, ValidationError
 from s3.shapes import xml
 from s3.wire import Header, Reply
 from tenants.iam.limits import is_storable
@@ -81,7 +81,11 @@ def error_reply(error: StoreError, service: str, request_id: str) -> Reply:
         "Message": error.message if shown is type(error) else shown.says,
     }
     content = {"Error": details, "RequestId": request_id}
-    return _reply(shown.status, service, "ErrorResponse", content)
+    reply = _reply(shown.status, service, "ErrorResponse", content)
+    if isinstance(error, RateLimited):
+        reply.headers += [(name.encode(), value.encode()) for name, value in error.headers]
+        reply.headers.append((b"retry-after", b"1"))
+    return reply
 
 
 def _reply(status: int, service: str, root: str, content: Result) -> Reply:

@@ -52,12 +52,14 @@ async def serve(call: Call, store: Store) -> Reply:
     if call.method not in ("GET", "HEAD"):
         raise MethodNotAllowed(headers=(("allow", "GET, HEAD"),))
     call.key = path = decode(call.raw_path[1:])
+    store.limiter.refuse_if_blocked(None, call.bucket)
     call.found = await store.look(Question(None, call.bucket))
     if call.found.bucket is None:
         raise NoSuchBucket()
     site = call.found.bucket.configuration.get(Website)
     if site is None:
         raise NoSuchWebsiteConfiguration()
+    await store.limiter.admit(None, call.found.bucket)
     if rule := site.rule_for(path, None):
         return _follow(call, rule, path)
     try:

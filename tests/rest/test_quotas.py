@@ -16,9 +16,11 @@ from objects.authorization import look_up
 from objects.ingest.draft import Draft
 from objects.metadata.commits import Commits, Row
 from objects.services import write
+from replication.models import Link
 from tenants import limits
 from tenants.models import Audit
 from tests.rest.boto import read, refused, upload_parts
+from tests.rest.replicating import DELETES, link, run
 from workers import gauges
 from workers.usage import FOLD
 
@@ -140,6 +142,25 @@ def test_a_tenant_quota_spans_its_buckets_and_only_operators_set_it(api, operato
     assert metrics.quota_used.values["tenant", api.tenant.name, "bytes"] == 1
     api.s3("DELETE", f"/{bucket}/before")
     assert put(api, second, "c", 4) == 200
+
+
+def test_replicas_need_room_and_replicated_deletes_do_not(api, s3, versioned):
+    target = api.new_bucket("Enabled")
+    limit(api, target, quota_bytes=4)
+    link(api, versioned, (target, DELETES))
+    try:
+        put(api, versioned, "fits", 4)
+        run(versioned)
+        put(api, versioned, "too-much", 1)
+        s3.delete_object(Bucket=versioned, Key="fits")
+        run(versioned)
+        assert used(api, target) == (4, 0)
+
+        limit(api, target, quota_bytes=5)
+        run(versioned)
+        assert read(s3, target, "too-much") == b"x"
+    finally:
+        Link.objects.all().delete()
 
 
 def test_a_refusal_leaves_the_rest_of_its_batch(api, other, bucket, site):

@@ -15,6 +15,7 @@ from core.config import Config
 from core.hashing.checksums import EMPTY_SHA256
 from core.signing.sigv4_client import Signer
 from objects.metadata.found import Found, Question
+from objects.rate_limits.limiter import RateLimiter
 from s3.gateway import Gateway
 from s3.matching import match
 from s3.wire import Call, Operation, Reply
@@ -80,6 +81,7 @@ class FakeStore:
         }
         self.buckets = {"bucket": bucket()}
         self.asked: list[Question] = []
+        self.limiter = RateLimiter(Config.from_env({}))
 
     async def look(self, question: Question) -> Found:
         self.asked.append(question)
