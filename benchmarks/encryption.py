@@ -14,7 +14,8 @@ DEFAULT = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AE
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--sizes", nargs="+", choices=SIZES, default=list(SIZES))
     parser.add_argument("--seconds", type=float, default=2)
     options = parser.parse_args()
     with own_store() as store:
@@ -34,7 +35,8 @@ def main() -> None:
                 raise SystemExit(f"Requests failed: {errors}")
             return cells
 
-        for name, size in SIZES.items():
+        for name in options.sizes:
+            size = SIZES[name]
             rounds = [
                 {mode: turn(number, size, mode) for mode in (number % 2 == 0, number % 2 == 1)}
                 for number in range(options.rounds)

@@ -1,4 +1,4 @@
-"""KMS keys. A key or one of its versions is never deleted: objects and backups may need it."""
+"""KMS keys. A key and all its versions stay until its tenant is deleted: objects may need them."""
 
 from django.db import models
 from django.db.models.functions import Now
@@ -11,7 +11,7 @@ class KmsKey(models.Model):
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     name = models.TextField(unique=True, db_collation="C")
     tenant = models.ForeignKey(
-        Tenant, null=True, blank=True, on_delete=models.PROTECT, help_text="Empty for all tenants."
+        Tenant, null=True, blank=True, on_delete=models.CASCADE, help_text="Empty for all tenants."
     )
     enabled = models.BooleanField(default=True)
     # [[provider, reference], ...] from version 1 on. A local key's reference is its sealed bytes.

@@ -44,7 +44,7 @@ class Migration(migrations.Migration):
                         blank=True,
                         help_text="Empty for all tenants.",
                         null=True,
-                        on_delete=django.db.models.deletion.PROTECT,
+                        on_delete=django.db.models.deletion.CASCADE,
                         to="tenants.tenant",
                     ),
                 ),

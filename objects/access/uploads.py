@@ -5,10 +5,12 @@ from __future__ import annotations
 from objects import authorization
 from objects.access.request import Client
 from objects.encryption import headers as sse
-from objects.locking.state import Lock
+from objects.locking.state import HEADERS, Lock
 from objects.metadata import queries, wire
 from objects.metadata.found import Found
 from objects.store import Store
+
+_JUDGED_HEADERS = sse.ALL | HEADERS
 
 
 async def require_on_parts(
@@ -16,11 +18,13 @@ async def require_on_parts(
 ) -> None:
     """Require `s3:PutObject` for sending a part or completing the upload.
 
-    A policy that demands encryption or a lock is satisfied by those of the upload.
+    A policy that demands encryption or a lock is judged by those of the upload, not by the
+    request's headers.
     """
     assert found.bucket is not None
     overrides: dict[str, str | None] = {}
-    if not authorization.explain(found, client, "s3:PutObject", key).allowed:
+    claims = not _JUDGED_HEADERS.isdisjoint(client.headers)
+    if claims or not authorization.explain(found, client, "s3:PutObject", key).allowed:
         upload = await queries.upload(store.lanes, wire.upload_id(upload_id), found.bucket.id, key)
         if upload is not None:
             described = sse.describe(upload.envelope)

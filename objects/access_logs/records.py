@@ -51,7 +51,7 @@ class Record:
             *map(_word, (self.status, self.error_code, self.bytes_sent or None, self.object_size)),
             _word(None if self.duration_s is None else round(self.duration_s * 1000)),
             "-",  # turn-around time
-            _quoted(self.referer),
+            _quoted(self.referer and _redacted(self.referer)),
             _quoted(self.user_agent),
             _word(self.version_id),
             "-",  # host id

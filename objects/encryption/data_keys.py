@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hmac
 import os
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from cryptography.exceptions import InvalidTag
@@ -18,7 +17,6 @@ from core.errors import (
     InvalidRequest,
     KMSNotFoundException,
     KMSUnavailableException,
-    StoreError,
 )
 from kms import control
 from kms.keyring import Key, not_found
@@ -129,7 +127,10 @@ async def unwrap(store: Store, envelope: Envelope, customer_key: bytes | None = 
 
 
 async def rewrap(store: Store, envelope: Envelope, version: int = 1) -> Envelope:
-    """The envelope under its key's newest version, which is `version` or later."""
+    """The envelope under its key's newest version, which is `version` or later.
+
+    Every write calls this just before its commit, since the rewrap job cannot see it until then.
+    """
     if envelope.mode == SSE_C:
         return envelope
     key = await store.keyring.key(envelope.key, version=version)
@@ -140,16 +141,6 @@ async def rewrap(store: Store, envelope: Envelope, version: int = 1) -> Envelope
     if await store.keyring.unwrap(key.name, key.version, wrapped) != secret:
         raise KMSUnavailableException(f"The provider of {key.name} returned a different key.")
     return envelope._replace(wrapped=wrapped, key_version=key.version)
-
-
-async def refreshed(store: Store, envelope: Envelope) -> Envelope:
-    """Rewrap just before a commit, since a rewrap job cannot see a write that is under way.
-
-    The old wrapping stays valid, so a provider's failure does not fail the write.
-    """
-    with suppress(StoreError):
-        return await rewrap(store, envelope)
-    return envelope
 
 
 def _customer_cipher(customer_key: bytes, key_id: str) -> AESGCM:

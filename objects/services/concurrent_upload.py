@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from core.db.pools import MISC
 from core.errors import InvalidArgument, InvalidPart, NoSuchUpload
 from objects import authorization
+from objects.access.uploads import require_on_parts
 from objects.ingest.draft import UNCONDITIONAL, Draft, Written
 from objects.metadata import queries, wire
 from objects.metadata.found import Found
@@ -122,7 +123,7 @@ async def resume(
 ) -> Progress:
     """The progress, with new URLs for the first `MAX_URLS` missing parts."""
     upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
-    authorization.require(found, who.client, "s3:PutObject", upload.key)
+    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
     return _with_urls(upload, found, endpoint, expires_s)
 
 
@@ -131,7 +132,7 @@ async def authorize_part(
 ) -> tuple[Progress, Found]:
     """For a part that arrives without a presigned URL. The progress lists no parts."""
     upload, found = await _locate(store, who, upload_id)
-    authorization.require(found, who.client, "s3:PutObject", upload.key)
+    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
     if not 1 <= number <= upload.total_parts:
         raise InvalidArgument(f"This upload has the parts 1 to {upload.total_parts}.")
     return upload, found
@@ -140,7 +141,7 @@ async def authorize_part(
 async def complete(store: Store, who: Requester, upload_id: str) -> Written:
     """Create the object once every part is there. Safe to repeat."""
     upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
-    authorization.require(found, who.client, "s3:PutObject", upload.key)
+    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
     if missing := upload.missing_parts:
         raise InvalidPart(
             f"Missing {len(missing)} of {upload.total_parts} parts; the first is {missing[0]}."

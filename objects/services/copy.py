@@ -242,7 +242,7 @@ async def _shared_envelope(
     if version.encryption is None or wanted is None or wanted.mode == SSE_C:
         return version.encryption
     await data_keys.wrapping_key(store, bucket, wanted)  # the target's tenant must have the key
-    return data_keys.labelled(await data_keys.refreshed(store, version.encryption), wanted)
+    return data_keys.labelled(await data_keys.rewrap(store, version.encryption), wanted)
 
 
 def _may_share(version: VersionView, storage_policy: str, start: int, stop: int) -> bool:

@@ -265,7 +265,7 @@ async def _completed_envelope(
 ) -> Envelope | None:
     if upload.envelope is None:
         return None
-    envelope = await data_keys.refreshed(store, upload.envelope)
+    envelope = await data_keys.rewrap(store, upload.envelope)
     total = sum(stored_size(size) for _, size, _ in assembled.parts)
     return envelope._replace(multipart=True, stored_size=total)
 

@@ -70,7 +70,7 @@ async def take_version(
     if data_key is None:
         return taken, None
     try:
-        envelope = await data_keys.refreshed(store, data_key.envelope)
+        envelope = await data_keys.rewrap(store, data_key.envelope)
     except BaseException:
         taken.close()
         raise

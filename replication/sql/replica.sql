@@ -25,8 +25,9 @@ BEGIN
 END
 $$;
 
--- Apply the lock of a version's other copy. The later change of the legal hold wins; a retention in force
--- only gets longer or stricter. The caller holds the key's lock.
+-- Apply the lock of a version's other copy. The later change of the legal hold wins. A retention is taken
+-- whole, and only if it is neither shorter nor weaker: one side's mode with the other's date would be a
+-- compliance lock that nobody set. The caller holds the key's lock.
 CREATE OR REPLACE FUNCTION merge_lock(old version, sent version) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     merged version := old;
@@ -35,11 +36,11 @@ BEGIN
         merged.lock_hold := sent.lock_hold;
         merged.hold_changed_at := sent.hold_changed_at;
     END IF;
-    IF sent.lock_until > clock_timestamp() THEN
-        merged.lock_until := greatest(old.lock_until, sent.lock_until);
-        IF (old.lock_mode = 'COMPLIANCE' AND old.lock_until > clock_timestamp()) IS NOT TRUE THEN
-            merged.lock_mode := sent.lock_mode;
-        END IF;
+    IF sent.lock_until >= greatest(old.lock_until, clock_timestamp()) AND (
+        old.lock_mode = 'COMPLIANCE' AND old.lock_until > clock_timestamp() AND sent.lock_mode <> 'COMPLIANCE'
+    ) IS NOT TRUE THEN
+        merged.lock_mode := sent.lock_mode;
+        merged.lock_until := sent.lock_until;
     END IF;
     IF old.is_marker OR merged IS NOT DISTINCT FROM old THEN
         RETURN;

@@ -10,11 +10,14 @@ from rest_framework.response import Response
 
 from core.errors import InvalidArgument
 from core.io.streams import Body
+from objects.encryption import headers as sse
 from objects.ingest.draft import Draft
+from objects.locking import state as lock
 from objects.services import (
     concurrent_upload,
     multipart,
 )
+from objects.services.requester import Requester
 from objects.store import Store
 from objects.validation import content_md5
 from rest import transfers
@@ -78,14 +81,18 @@ class UploadListView(DataView):
     def post(self, request: Request) -> Response:
         """Start an upload. PUT each part to its URL, then complete it."""
         given = self.body(NewUploadSerializer)
+        options = options_of(transfers.headers_of(request), sse.MANAGED | lock.HEADERS)
+        client = self.client(headers=options)
         draft = Draft(
+            encryption=sse.parse_request(client),
+            lock=lock.Lock.from_headers(options),
             headers={"content-type": given["content_type"]},
             metadata={name.lower(): value for name, value in given["metadata"].items()},
             tags=given["tags"],
         )
         upload = call(
             concurrent_upload.initiate,
-            self.requester,
+            Requester(self.credential, client),
             given["bucket"],
             given["key"],
             draft,

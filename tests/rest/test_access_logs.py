@@ -84,10 +84,12 @@ def test_every_api_leaves_records(site, api, s3, versioned, logs):
 
 def test_a_client_can_neither_forge_a_record_nor_leak_its_signature(site, api, s3, versioned, logs):
     request = presigned(api.signer, "GET", f"/{versioned}/a%0Ab%22")
+    request = request.with_header(b"referer", b"http://h/b/page?X-Amz-Signature=secret")
     site.send_s3(request.with_header(b"user-agent", b"x\" [y] \\ 'z\xff"))
     [record] = records(delivered(site, s3, logs))
     assert (record[7], record[16]) == ("a%0Ab%22", "x%22 %5By%5D %5C %27z%FF")
     assert "X-Amz-Signature=XXXX" in record[8]
+    assert record[15].endswith("X-Amz-Signature=XXXX")
 
 
 def test_partitioned_keys(site, api, s3, versioned, logs):

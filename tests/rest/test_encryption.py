@@ -268,7 +268,7 @@ def test_parts_need_the_customer_key_of_their_upload(s3, bucket):
     assert read(s3, bucket, "k", **CUSTOMER) == b"again"
 
 
-def test_a_policy_that_demands_encryption_admits_the_parts_of_an_encrypted_upload(s3, bucket):
+def test_a_policy_that_demands_encryption_admits_the_parts_of_an_encrypted_upload(api, s3, bucket):
     early = s3.create_multipart_upload(Bucket=bucket, Key="early")["UploadId"]
     deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject"}
     deny["Resource"] = f"arn:aws:s3:::{bucket}/*"
@@ -279,6 +279,18 @@ def test_a_policy_that_demands_encryption_admits_the_parts_of_an_encrypted_uploa
     assert read(s3, bucket, "k") == MARK
     with refused("AccessDenied"):
         s3.upload_part(Bucket=bucket, Key="early", UploadId=early, PartNumber=1, Body=MARK)
+    header = {sse.ALGORITHM: "AES256"}
+    assert (
+        api.s3("PUT", f"/{bucket}/early?partNumber=1&uploadId={early}", MARK, header).status == 403
+    )
+
+    new = {"bucket": bucket, "key": "resumable", "total_size": len(MARK)}
+    api.post("uploads", new, expect=403)
+    api.post("uploads", new, headers={sse.CUSTOMER[0]: "AES256"}, expect=400)
+    upload = api.post("uploads", new, headers=header, expect=200).json()["upload_id"]
+    api.put(f"uploads/{upload}/parts/1", MARK, expect=204)
+    api.post(f"uploads/{upload}/complete", {}, expect=200)
+    assert s3.head_object(Bucket=bucket, Key="resumable")["ServerSideEncryption"] == "AES256"
 
 
 def test_a_bucket_can_block_customer_keys(s3, bucket):

@@ -130,6 +130,9 @@ def test_an_unreachable_provider_gives_503_and_loses_nothing(request, api, s3, b
             perform(rewrap, key)
         assert KmsKey.objects.get(name=key).rewrapping
         perform(rewrap, key)
+        where = {"Bucket": bucket, "Key": "open"}
+        where["UploadId"] = s3.create_multipart_upload(**where, **under(key))["UploadId"]
+        part = {"PartNumber": 1, "ETag": s3.upload_part(**where, PartNumber=1, Body=b"x")["ETag"]}
 
         with override(kms=outage):
             with refused(
@@ -143,6 +146,19 @@ def test_an_unreachable_provider_gives_503_and_loses_nothing(request, api, s3, b
             with pytest.raises(CommandError, match="cannot be used"):
                 new_key(provider)
         assert read(s3, bucket, "k") == b"data"
+
+        # An upload that cannot be rewrapped must not land on a version that may be retired.
+        run_json("kms", "rotate", key, "--provider", "local")
+        with override(kms=outage), refused("KMS.KeyUnavailableException"):
+            s3.complete_multipart_upload(**where, MultipartUpload={"Parts": [part]})
+        s3.complete_multipart_upload(**where, MultipartUpload={"Parts": [part]})
+    assert read(s3, bucket, "open") == b"x"
+
+
+def test_a_tenants_keys_are_deleted_with_it(api, operator):
+    key = run_json("kms", "create", f"key-{random_hex(8)}", "--tenant", api.tenant.name)["name"]
+    operator.delete(f"tenants/{api.tenant.name}", expect=204)
+    assert not KmsKey.objects.filter(name=key).exists()
 
 
 def test_a_disabled_key_refuses_reads_and_writes_until_it_is_enabled(operator, s3, bucket):

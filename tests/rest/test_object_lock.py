@@ -309,6 +309,36 @@ def test_replication_carries_locks_and_never_weakens_them(api, s3, locked, versi
     Link.objects.all().delete()
 
 
+@pytest.mark.parametrize(
+    ("own", "sent", "expected"),
+    [
+        (("GOVERNANCE", 9), ("COMPLIANCE", 1), ("GOVERNANCE", 9)),
+        (("COMPLIANCE", 1), ("GOVERNANCE", 9), ("COMPLIANCE", 1)),
+        (("GOVERNANCE", 1), ("COMPLIANCE", 9), ("COMPLIANCE", 9)),
+    ],
+)
+def test_a_replica_never_gets_a_retention_that_nobody_set(api, s3, locked, own, sent, expected):
+    target = new_locked_bucket(s3)
+    link(api, locked, (target, {}))
+    where = put(s3, locked)
+    run(locked)
+    retain(s3, {"Bucket": target, "Key": "k"}, *own)
+    retain(s3, where, *sent)
+    run(locked)
+    Link.objects.all().delete()
+    version = versions(target).get()
+    assert (version.lock_mode, round((version.lock_until - clock.now()) / timedelta(1))) == expected
+
+
+def test_a_resumable_upload_takes_the_lock_headers(api, s3, locked, bucket):
+    hold, new = {"x-amz-object-lock-legal-hold": "ON"}, {"key": "k", "total_size": 1}
+    api.post("uploads", new | {"bucket": bucket}, headers=hold, expect=400)
+    upload = api.post("uploads", new | {"bucket": locked}, headers=hold).json()["upload_id"]
+    api.put(f"uploads/{upload}/parts/1", b"x", expect=204)
+    api.post(f"uploads/{upload}/complete", {}, expect=200)
+    assert versions(locked).get().lock_hold
+
+
 def test_rest_the_dashboard_and_the_command_show_the_same_lock(api, s3, locked):
     put(s3, locked)
     ui, page = logged_in(api), f"/ui/buckets/{locked}/object/"
