@@ -17,7 +17,7 @@ from benchmarks.own_store import own_store, wait_until_idle
 from tests.support.local_store import LocalStore
 
 EXCESS = 20
-QUIET_RATE = 200
+QUIET_RATE = 100
 CONNECTIONS = 32
 
 # The status and the seconds of each request.
@@ -74,18 +74,24 @@ def measure(store: LocalStore, limit: int, rounds: int, seconds: float) -> None:
             beside = p99_ms(load(quiet, "quiet", QUIET_RATE, seconds))
             statuses = Counter(status for status, _ in flood.result())
             elapsed_s = time.monotonic() - started
-            ratios.append(beside / alone)
+            if statuses.total() / elapsed_s >= 0.9 * EXCESS * limit:
+                ratios.append(beside / alone)
             print(
                 f"p99 {alone:.1f} ms alone, {beside:.1f} ms beside"
                 f" {statuses.total() / elapsed_s:.0f} requests/s,"
                 f" of which {statuses[200] / elapsed_s:.0f} were served"
             )
-    print(f"Ratio: {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
+    if not ratios:
+        raise SystemExit("The noisy tenant never reached its rate. Lower --limit.")
+    print(
+        f"Ratio: {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+        f" in the {len(ratios)} rounds in which the noisy tenant reached its rate"
+    )
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--limit", type=int, default=100, help="Of the noisy tenant, per second.")
+    parser.add_argument("--limit", type=int, default=25, help="Of the noisy tenant, per second.")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=5)
     options = parser.parse_args()
