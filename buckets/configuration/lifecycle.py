@@ -20,6 +20,12 @@ MAX_DAYS = 365_000
 MAX_NEWER_VERSIONS = 100
 MAX_VERSIONS = 1000
 MAX_TAGS = 10
+# S3's choices of a minimum size for transitions, each with the classes that it exempts.
+TRANSITION_MINIMUMS = {
+    "all_storage_classes_128K": (),
+    "varies_by_storage_class": ("GLACIER", "DEEP_ARCHIVE"),
+}
+_TRANSITION_MINIMUM_BYTES = 128 << 10
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -64,11 +70,15 @@ class LifecycleRule:
     abort_uploads_days: int | None = None
     transitions: Sequence[Transition] = ()
     noncurrent_transitions: Sequence[Transition] = ()
+    transition_minimum: str | None = None
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "id", self.id or uuid4().hex)
         if len(self.id) > 255 or not is_xml_text(self.id):
             raise InvalidArgument("A rule's id has at most 255 characters, and no control codes.")
+        if self.transition_minimum not in (None, *TRANSITION_MINIMUMS):
+            choices = " or ".join(TRANSITION_MINIMUMS)
+            raise InvalidArgument(f"The minimum size for transitions is {choices}.")
         self._check_filter()
         self._check_actions()
         _check_order(self.transitions, self.expiration_days, self.expiration_date)
@@ -86,6 +96,14 @@ class LifecycleRule:
             and (self.size_greater_than is None or size > self.size_greater_than)
             and (self.size_less_than is None or size < self.size_less_than)
         )
+
+    def smallest_to_move(self, storage_class: str) -> int:
+        """As in S3, a size filter takes the place of the minimum."""
+        is_filtered = self.size_greater_than is not None or self.size_less_than is not None
+        if self.transition_minimum is None or is_filtered:
+            return 0
+        is_exempt = storage_class in TRANSITION_MINIMUMS[self.transition_minimum]
+        return 0 if is_exempt else _TRANSITION_MINIMUM_BYTES
 
     def _check_filter(self) -> None:
         if self.prefix and not (

@@ -126,6 +126,7 @@ def _values(bucket_id: UUID, action: Action) -> dict[str, Any]:
     rule = action.rule
     keys = bounds(rule.prefix or "", "", None)
     assert keys is not None
+    smallest = 0 if action.target is None else rule.smallest_to_move(action.target)
     return {
         "bucket": bucket_id,
         "state": _STATES.get(action.kind),
@@ -134,7 +135,7 @@ def _values(bucket_id: UUID, action: Action) -> dict[str, Any]:
         "prefix": rule.prefix or "",
         "upper": keys.upper,
         "tags": json.dumps(rule.tags),
-        "above": -1 if rule.size_greater_than is None else rule.size_greater_than,
+        "above": smallest - 1 if rule.size_greater_than is None else rule.size_greater_than,
         "below": rule.size_less_than or 2**63 - 1,
         "keep": action.keep_newer,
         "moves": action.target is not None,

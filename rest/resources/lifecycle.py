@@ -14,6 +14,7 @@ from buckets.configuration.lifecycle import (
     MAX_NEWER_VERSIONS,
     MAX_RULES,
     MAX_VERSIONS,
+    TRANSITION_MINIMUMS,
     LifecycleConfiguration,
     LifecycleRule,
     Transition,
@@ -55,6 +56,9 @@ class LifecycleRuleSerializer(Shape):
     abort_uploads_days = _number(1, MAX_DAYS)
     transitions = serializers.ListField(child=TransitionSerializer(), required=False)
     noncurrent_transitions = serializers.ListField(child=TransitionSerializer(), required=False)
+    transition_minimum = serializers.ChoiceField(
+        list(TRANSITION_MINIMUMS), required=False, allow_null=True
+    )
 
     def validate(self, attrs: Json) -> LifecycleRule:
         try:

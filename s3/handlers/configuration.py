@@ -12,13 +12,11 @@ from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.bucket import D
 from buckets.configuration.cors import CorsConfiguration
 from buckets.configuration.encryption import BucketEncryption
-from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.website import Website
 from core.errors import (
     MalformedPolicy,
     NoSuchBucketPolicy,
     NoSuchCORSConfiguration,
-    NoSuchLifecycleConfiguration,
     NoSuchPublicAccessBlockConfiguration,
     NoSuchWebsiteConfiguration,
     ServerSideEncryptionConfigurationNotFoundError,
@@ -28,7 +26,7 @@ from objects.services import buckets as bucket_service
 from objects.store import Store
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_of
-from s3.shapes import access, encryption, lifecycle, website, xml
+from s3.shapes import access, encryption, website, xml
 from s3.wire import XML, Call, Header, Reply, xml_reply
 
 
@@ -92,12 +90,6 @@ PUBLIC_ACCESS = Subresource(
     lambda body, _: access.parse_public_access(body),
     access.public_access_result,
     NoSuchPublicAccessBlockConfiguration,
-)
-LIFECYCLE = Subresource(
-    LifecycleConfiguration,
-    lambda body, _: lifecycle.parse_lifecycle(body),
-    lifecycle.lifecycle_result,
-    NoSuchLifecycleConfiguration,
 )
 ENCRYPTION = Subresource(
     BucketEncryption,

@@ -17,15 +17,15 @@ _NEWER = "NewerNoncurrentVersions"
 _MARKERS = "ExpiredObjectDeleteMarker"
 
 
-def parse_lifecycle(body: bytes) -> LifecycleConfiguration:
+def parse_lifecycle(body: bytes, minimum: str | None = None) -> LifecycleConfiguration:
     node = xml.parse(body, "LifecycleConfiguration", "BucketLifecycleConfiguration")
     node.only("Rule")
     if not node.children:
         raise MalformedXML("<LifecycleConfiguration> needs a <Rule> element.")
-    return LifecycleConfiguration([_parsed_rule(rule) for rule in node.children])
+    return LifecycleConfiguration([_parsed_rule(rule, minimum) for rule in node.children])
 
 
-def _parsed_rule(node: Node) -> LifecycleRule:
+def _parsed_rule(node: Node, minimum: str | None) -> LifecycleRule:
     node.only(
         "ID",
         "Status",
@@ -57,6 +57,7 @@ def _parsed_rule(node: Node) -> LifecycleRule:
         noncurrent_transitions=[
             _parsed_transition(one, "NoncurrentDays") for one in node.all(_NONCURRENT_TRANSITION)
         ],
+        transition_minimum=minimum,
         **parse_filter(node, with_sizes=True),
     )
 

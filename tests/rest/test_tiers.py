@@ -21,6 +21,7 @@ from objects.services import read
 from objects.services.copy import Copied
 from objects.tiers import copies, moves, remote
 from storage_nodes.models import Drive, Node, Zone
+from tests.rest.boto import boto_client, refused
 from tests.rest.tiered import CONTENT, Tiered
 from tests.support.commands import run_json
 from tests.support.namespace import drained
@@ -112,6 +113,34 @@ def test_the_coldest_due_transition_applies_and_expiry_wins(tiered):
         tiered.rules(
             {"transitions": [*transitions, {"storage_class": name, "days": 11}]}, expect=400
         )
+
+
+def test_a_minimum_size_keeps_small_objects_in_their_class(tiered):
+    s3 = boto_client(tiered.api)
+    for key, size in (("large", 128 << 10), ("small", (128 << 10) - 1)):
+        tiered.put(key, content=bytes(size))
+
+    def moved(minimum, storage_class, **size_filter):
+        rule = {"Status": "Enabled", "Filter": size_filter}
+        rule["Transitions"] = [{"Days": 0, "StorageClass": storage_class}]
+        s3.put_bucket_lifecycle_configuration(
+            Bucket=tiered.bucket,
+            LifecycleConfiguration={"Rules": [rule]},
+            TransitionDefaultMinimumObjectSize=minimum,
+        )
+        stored = s3.get_bucket_lifecycle_configuration(Bucket=tiered.bucket)
+        assert stored["TransitionDefaultMinimumObjectSize"] == minimum
+        return sorted(run_json("lifecycle", "preview", tiered.bucket)["actions"][0]["keys"])
+
+    assert moved("all_storage_classes_128K", "GLACIER") == ["large"]
+    assert moved("all_storage_classes_128K", "GLACIER", ObjectSizeLessThan=1 << 20) == [
+        "large",
+        "small",
+    ]
+    assert moved("varies_by_storage_class", "GLACIER") == ["large", "small"]
+    assert moved("varies_by_storage_class", "STANDARD_IA") == ["large"]
+    with refused("InvalidArgument"):
+        moved("128K", "GLACIER")
 
 
 def test_noncurrent_versions_move_and_come_back_after_a_restore(tiered, versioned):
