@@ -50,7 +50,7 @@ def create(
     documents: Mapping[str, str] | None = None,
     storage_policy: str | None = None,
     ack: str | None = None,
-    object_lock: bool = False,
+    object_lock: bool | None = None,
     actor: str = "",
 ) -> BucketView:
     """Create a bucket. One's own bucket is returned as it is when nothing asked for differs.
@@ -64,7 +64,7 @@ def create(
         "region": region,
         "storage_policy": storage_policy or default_policy.current(),
         "ack": ack or "fast",
-        "object_lock": object_lock,
+        "object_lock": bool(object_lock),
     }
     documents = documents or {}
     try:
@@ -82,7 +82,8 @@ def create(
             )
             audit.record(actor, "bucket.create", name, tenant_id=bucket.tenant_id, **settings)
     except IntegrityError:
-        asked = {"region": region, "object_lock": object_lock}
+        asked: dict[str, object] = {"region": region}
+        asked |= {} if object_lock is None else {"object_lock": object_lock}
         asked |= {"storage_policy": storage_policy} if storage_policy else {}
         asked |= {"ack": ack} if ack else {}
         return _existing(tenant_id, name, asked, documents)

@@ -17,6 +17,8 @@ from core.config import Config
 from core.errors import CapabilityRefused, StoreError
 from core.version import VERSION
 from django_common import statements
+from kms import control
+from kms.models import KmsKey
 from objstore_site.processes import safety
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Drive, Node
@@ -28,6 +30,7 @@ from tenants.keyring import keyring
 MAX_SKEW_S = 2.0
 _SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."
 _COPY_KEYS = "Restore the keys directory from a backup or from another host."
+_REACH_PROVIDER = "Give this host the OBJSTORE_KMS_* settings and access to the provider."
 _LOCAL_FILE_SYSTEMS = ("ext4", "xfs", "btrfs", "zfs")
 
 
@@ -87,6 +90,15 @@ def _keys(config: Config) -> Iterator[Finding]:
             yield Finding(f"{file} is open to all users.", "Run chmod 600 on it.", "warning")
     keyring().verify()
     cluster_key()
+
+
+def _kms(config: Config) -> Iterator[Finding]:
+    for key in KmsKey.objects.filter(enabled=True).order_by("name"):
+        try:
+            control.check(key)
+        except StoreError as error:
+            yield Finding(f"{key.name}: {error.message}", _REACH_PROVIDER)
+            return  # each further key could take a time-out
 
 
 def _clock(config: Config) -> Iterator[Finding]:
@@ -172,6 +184,7 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "database": (_database, "Start the store, or correct DATABASE_URL or the setting named."),
     "redis": (_redis, "Start Redis, or correct REDIS_URL."),
     "keys": (_keys, _COPY_KEYS),
+    "kms": (_kms, _REACH_PROVIDER),
     "clock": (_clock, _SYNC_CLOCKS),
     "nodes": (_nodes, _COPY_KEYS),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),

@@ -190,7 +190,8 @@ def test_locks_go_to_minio_and_come_from_it(regions, minio):
     default = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 3}}
     configuration = {"ObjectLockEnabled": "Enabled", "Rule": default}
     minio.put_object_lock_configuration(Bucket="lock-in", ObjectLockConfiguration=configuration)
-    east.store.manage("import", "minio", "lock-in")
+    done = east.store.command("import", "minio", "lock-in")
+    assert done.returncode == 0, done.stdout
     wait_for(
         lambda: east.s3.head_object(Bucket="lock-out", Key="k")["ReplicationStatus"] == "COMPLETED",
         "the replica",

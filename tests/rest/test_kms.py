@@ -11,7 +11,7 @@ from django.contrib.auth.models import User
 from django.core.management.base import CommandError
 from django.test import Client
 
-from core.config import override
+from core.config import config, override
 from core.errors import OperationAborted
 from core.names import random_hex
 from jobs.models import Job
@@ -19,6 +19,7 @@ from jobs.step import NotYet
 from kms import keyring
 from kms.models import KmsKey
 from objects.models import Version
+from objstore_site.hosts import doctor
 from tests.clients.installed import program
 from tests.rest.boto import read, refused
 from tests.rest.logins import logged_in
@@ -145,6 +146,7 @@ def test_an_unreachable_provider_gives_503_and_loses_nothing(request, api, s3, b
             assert ("Retry-After" in answer, "127.0.0.1" in answer.text) == (True, False)
             with pytest.raises(CommandError, match="cannot be used"):
                 new_key(provider)
+            assert "cannot be used" in next(doctor._kms(config())).problem
         assert read(s3, bucket, "k") == b"data"
 
         # An upload that cannot be rewrapped must not land on a version that may be retired.
