@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import cache
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
@@ -31,22 +32,28 @@ from tests.support.raw_asgi import RawClient, Request
 SIGNER = Signer(ACCESS_KEY, SECRET)
 DOCUMENT = b"<Delete><Object><Key>a</Key></Object></Delete>"
 META = {"x-amz-meta-color": "dark  blue", "content-type": "text/plain", "range": "bytes=0-9"}
-HEADS = {
-    "read": raw_asgi.in_header(
-        SIGNER,
-        "GET",
-        "/bucket/a%20key/b+c?versionId=0123456789abcdef0123456789abcdef&response-expires=a%2Fb",
-        headers=META,
-    ),
-    "write": raw_asgi.in_header(SIGNER, "PUT", "/bucket/%C3%A4//../key", headers=META),
-    "document": raw_asgi.in_header(SIGNER, "POST", "/bucket?delete", DOCUMENT),
-    "presigned read": raw_asgi.presigned(SIGNER, "GET", "/bucket/key?partNumber=1"),
-    "presigned write": raw_asgi.presigned(
-        SIGNER, "PUT", "/bucket/key", b"body", {"x-amz-acl": "private", "content-type": "a/b"}
-    ),
-}
+HEADS = ("read", "write", "document", "presigned read", "presigned write")
 BODY = bytes(range(256)) * 33  # a whole chunk and a little more
 LONGEST = 80
+
+
+@cache
+def heads():
+    """Signed on first use: a signature made at collection expires in a long run."""
+    return {
+        "read": raw_asgi.in_header(
+            SIGNER,
+            "GET",
+            "/bucket/a%20key/b+c?versionId=0123456789abcdef0123456789abcdef&response-expires=a%2Fb",
+            headers=META,
+        ),
+        "write": raw_asgi.in_header(SIGNER, "PUT", "/bucket/%C3%A4//../key", headers=META),
+        "document": raw_asgi.in_header(SIGNER, "POST", "/bucket?delete", DOCUMENT),
+        "presigned read": raw_asgi.presigned(SIGNER, "GET", "/bucket/key?partNumber=1"),
+        "presigned write": raw_asgi.presigned(
+            SIGNER, "PUT", "/bucket/key", b"body", {"x-amz-acl": "private", "content-type": "a/b"}
+        ),
+    }
 
 
 class Reached:
@@ -101,16 +108,16 @@ def judge() -> Iterator[Judge]:
     made.close()
 
 
-@pytest.mark.parametrize("request_", HEADS.values(), ids=HEADS.keys())
-def test_a_signed_head_is_admitted_as_it_is(judge: Judge, request_: Request) -> None:
-    assert judge.admitted([request_]) == [request_]
+@pytest.mark.parametrize("name", HEADS)
+def test_a_signed_head_is_admitted_as_it_is(judge: Judge, name: str) -> None:
+    assert judge.admitted([heads()[name]]) == [heads()[name]]
 
 
 @pytest.mark.parametrize("name", HEADS)
 def test_no_head_with_one_bit_changed_is_admitted(judge: Judge, name: str) -> None:
     changed = [
         (part, rebuild(raw))
-        for part, original, rebuild in signed_parts(HEADS[name])
+        for part, original, rebuild in signed_parts(heads()[name])
         for raw in flips(original)
         if not (part.startswith(("name", "query")) and means_the_same(part, original, raw))
     ]
@@ -124,7 +131,7 @@ def test_no_head_with_one_bit_changed_is_admitted(judge: Judge, name: str) -> No
 def test_no_other_method_is_admitted(judge: Judge) -> None:
     others = [
         replace(head, method=method)
-        for head in HEADS.values()
+        for head in heads().values()
         for method in ("GET", "HEAD", "PUT", "POST", "DELETE")
         if method != head.method
     ]
@@ -133,7 +140,7 @@ def test_no_other_method_is_admitted(judge: Judge) -> None:
 
 
 def test_no_flipped_bit_of_a_signed_document_is_admitted(judge: Judge) -> None:
-    head = HEADS["document"]
+    head = heads()["document"]
 
     assert judge.admitted([replace(head, body=body) for body in flips(head.body)]) == []
 
@@ -161,7 +168,7 @@ def parameters(query: bytes) -> list[tuple[bytes, bytes]]:
 @given(data=st.data())
 def test_no_head_with_a_stretch_replaced_is_admitted(judge: Judge, data: st.DataObject) -> None:
     head = data.draw(st.sampled_from(sorted(HEADS)))
-    part, original, rebuild = data.draw(st.sampled_from(list(signed_parts(HEADS[head]))))
+    part, original, rebuild = data.draw(st.sampled_from(list(signed_parts(heads()[head]))))
     start = data.draw(st.integers(0, len(original)))
     stop = data.draw(st.integers(start, min(len(original), start + 8)))
     instead = data.draw(
