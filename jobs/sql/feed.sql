@@ -6,15 +6,20 @@
 CREATE OR REPLACE FUNCTION change_horizon() RETURNS xid8 LANGUAGE plpgsql AS $$
 DECLARE
     visible pg_snapshot := pg_current_snapshot();
+    ours xid8[];
 BEGIN
     -- Activity must be read after the snapshot: a backend's slot may be reused while it is read.
     PERFORM pg_stat_clear_snapshot();
-    RETURN least(pg_snapshot_xmax(visible), pg_current_xact_id_if_assigned(), (
+    ours := ARRAY(
         SELECT running FROM pg_snapshot_xip(visible) running
         WHERE NOT EXISTS (SELECT FROM pg_stat_activity a
                           WHERE a.backend_xid = running::xid AND a.datname <> current_database())
           AND NOT EXISTS (SELECT FROM pg_prepared_xacts p
-                          WHERE p.transaction = running::xid AND p.database <> current_database())
+                          WHERE p.transaction = running::xid AND p.database <> current_database()));
+    -- A transaction that has ended since the snapshot is not seen in any database, and holds nothing back.
+    RETURN least(pg_snapshot_xmax(visible), pg_current_xact_id_if_assigned(), (
+        SELECT running FROM unnest(ours) running
+        WHERE NOT pg_visible_in_snapshot(running, pg_current_snapshot())
         ORDER BY running LIMIT 1));
 END
 $$;

@@ -6,6 +6,7 @@ from jobs.models import Job
 from jobs.step import NotYet
 from replication import backlog
 from replication.models import Link, Transfer
+from tests.support.journals import settle
 from workers.replicate import replicate
 from workers.replication_resync import replication_resync
 from workers.replication_verify import replication_verify
@@ -20,6 +21,7 @@ def link(api, source, *rules, expect=200):
 
 def run(*sources):
     """One round of every job, without waiting for back-offs."""
+    settle()
     while backlog.fill()[1]:
         pass
     for handler in (replication_resync, replication_verify):

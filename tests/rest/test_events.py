@@ -10,6 +10,7 @@ from events.models import Delivery, EventTarget
 from jobs.step import NotYet
 from journal import feed
 from tenants.models import Audit
+from tests.support.journals import settle
 from tests.support.local_store import free_ports
 from tests.support.webhook import webhook
 from workers.deliver import deliver
@@ -35,6 +36,7 @@ def write(api, bucket, *keys):
 def run(hook):
     """One round, without waiting for back-offs; the keys and sizes received so far."""
     Delivery.objects.update(retry_at=None)
+    settle()
     list(events("", None, None))
     with suppress(NotYet):
         list(deliver("hook", None, None))
@@ -117,10 +119,12 @@ def test_a_target_serves_only_its_tenant_and_is_not_removed_while_in_use(
 
 def test_the_feed_replays_one_bucket_from_a_cursor(api, other, bucket):
     write(api, bucket, "before")
+    settle()
     url = f"buckets/{bucket}/events"
     cursor = api.get(url, cursor="now").json()["next_cursor"]
     write(other, other.new_bucket(), "foreign")
     write(api, bucket, "a", "b", "c")
+    settle()
 
     first = api.get(url, cursor=cursor, limit=2).json()
     second = api.get(url, cursor=first["next_cursor"]).json()

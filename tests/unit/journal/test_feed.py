@@ -1,5 +1,7 @@
 """Consumers of the change feed get every change, or are told to resync."""
 
+from contextlib import closing
+
 import psycopg
 import pytest
 from django.core.management.base import CommandError
@@ -90,6 +92,23 @@ def test_a_transaction_in_another_database_blocks_nothing(drives):
 
         assert numbers(read()) == [1]
         assert kinds(drives) == ["forget"]
+
+
+def test_a_transaction_that_ends_while_the_horizon_is_computed_blocks_nothing(drives):
+    with closing(psycopg.connect(session.current().postgres.url("postgres"))) as other:
+        foreign = int(other.execute("SELECT pg_current_xact_id()::text").fetchone()[0])
+        change("forget")
+        settle()
+        # `change_horizon` calls this between taking its snapshot and reading the activity.
+        statements.changed(
+            "CREATE FUNCTION public.pg_stat_clear_snapshot() RETURNS void LANGUAGE sql AS $$"
+            f" SELECT pg_terminate_backend({other.info.backend_pid}, 60000);"
+            " SELECT pg_catalog.pg_stat_clear_snapshot() $$"
+        )
+        statements.changed("SET search_path = public, pg_catalog")
+
+        assert feed.horizon() > foreign
+        assert statements.one(f"SELECT pg_xact_status('{foreign}')") == "aborted"
 
 
 @pytest.mark.parametrize("partitioned", [False, True])
