@@ -10,18 +10,16 @@ per run and every database of the run uses it, so sealed rows and the key cannot
 
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Iterator
-from pathlib import Path
 
 import hypothesis
 import pytest
 from django.conf import settings
+from django.contrib.auth.hashers import PBKDF2PasswordHasher
 
-from tests.support import session
-
-# Folders whose files take minutes, not seconds.
-_LONG = frozenset(Path(__file__).parent / name for name in ("cluster", "clients", "model", "s3"))
+from tests.support import scheduling, session
 
 hypothesis.settings.register_profile(
     "house", derandomize=True, deadline=None, print_blob=True, database=None
@@ -45,6 +43,8 @@ def pytest_configure(config: pytest.Config) -> None:
     assert settings.DATABASES
     # Not for workers to inherit: they must not load settings before they joined.
     del os.environ["DJANGO_SETTINGS_MODULE"]
+    # Django's work factor costs up to a second per password. Child processes keep it.
+    PBKDF2PasswordHasher.iterations = 1000
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
@@ -55,12 +55,8 @@ def pytest_unconfigure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Refuse the one way to flush tables: it would take the rows that migrations wrote.
-
-    Files that keep whole clusters busy go first, so that the last minutes have both workers.
-    """
-    # Browser tests stay together, because they share one store.
-    items.sort(key=lambda item: (item.path.parent.name != "browser", item.path.parent not in _LONG))
+    """Order the tests. Refuse flushing tables: it would take the rows that migrations wrote."""
+    items.sort(key=lambda item: scheduling.rank(item.nodeid))
     for item in items:
         marker = item.get_closest_marker("django_db")
         if "transactional_db" in getattr(item, "fixturenames", ()) or (
@@ -69,6 +65,18 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             raise pytest.UsageError(
                 f"{item.nodeid}: use the `database` fixture for tests that commit"
             )
+
+
+def pytest_collection_finish():
+    """The collected tests live until the end, so the garbage collector need not walk them."""
+    gc.freeze()
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config, log):
+    if config.getoption("dist") == "loadfile":
+        return scheduling.StoreScheduling(config, log)
+    return None
 
 
 @pytest.fixture(scope="session")

@@ -23,19 +23,19 @@ LARGE_BYTES = 11 * 1024 * 1024 + 13
 BUCKET = "clients"
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def store() -> Iterator[LocalStore]:
     """A store as `make run` starts it."""
     with running_store(SETTINGS) as running:
         yield running
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def account(store: LocalStore) -> Account:
     return create_account(store, "clients")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def witness(account: Account) -> BaseClient:
     """boto3, which puts what a client must find and looks at what it has put."""
     s3 = account.client(retries={"max_attempts": 10, "mode": "standard"})
@@ -57,20 +57,20 @@ def prefix(request: pytest.FixtureRequest) -> str:
     return "".join(c if c.isalnum() else "-" for c in request.node.name) + "/"
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def large_body() -> bytes:
     """More than two parts of 5 MiB, every block different."""
     return random.Random(11).randbytes(LARGE_BYTES)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def large_file(large_body: bytes, tmp_path_factory: pytest.TempPathFactory) -> Path:
     file = tmp_path_factory.mktemp("large") / "large"
     file.write_bytes(large_body)
     return file
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def large_key(witness: BaseClient, large_body: bytes) -> str:
     """An object that tests only read."""
     witness.put_object(Bucket=BUCKET, Key="shared/large", Body=large_body)

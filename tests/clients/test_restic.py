@@ -16,7 +16,7 @@ from tests.s3.accounts import Account
 pytestmark = [pytest.mark.clients, pytest.mark.cluster]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def restic() -> Path:
     return installed.program("restic")
 

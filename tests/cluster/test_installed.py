@@ -37,7 +37,7 @@ def installed(tmp_path_factory):
     for name in NEW_FILES:
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).touch()
-    offline = ["--no-index", "--no-deps", "--no-build-isolation", "--no-compile"]
+    offline = ["--no-index", "--no-deps", "--no-build-isolation"]
     pip = [sys.executable, "-m", "pip", "install", *offline, "--target", target, source]
     subprocess.run(pip, check=True)
     return target

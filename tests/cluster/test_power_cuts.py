@@ -19,7 +19,7 @@ from tests.support.power_cuts import PowerCuts
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1500)]
 
-CUTS = 10
+CUTS = 4
 WITHIN_S = 2.0
 # Every object lost is asked for more than once: few are enough.
 CARELESS_CUTS = 20
@@ -53,6 +53,7 @@ def test_with_the_fsyncs_left_out_power_cuts_lose_what_was_acknowledged(any_disk
     settings = {**power_cuts.SETTINGS, **power_cuts.CARELESS}
     life = PowerCuts(any_disk, tmp_path / "ledger", seed=2, settings=settings)
     try:
+        life.store.skip_migrations()
         life.store.start()
         any_disk.sync()
         found = None

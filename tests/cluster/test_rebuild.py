@@ -191,14 +191,11 @@ def test_what_clients_were_told_is_there_but_for_the_last_seconds(
     assert found.acknowledged > 300
 
 
-def test_a_store_that_runs_is_not_rebuilt(store: LocalStore) -> None:
+def test_a_running_store_and_empty_drives_are_refused(store: LocalStore, tmp_path: Path) -> None:
     with pytest.raises(AssertionError, match="already running"):
         store.manage("rebuild")
 
-
-def test_drives_of_nothing_are_refused(store: LocalStore, tmp_path: Path) -> None:
     store.kill_everything()
     (tmp_path / "empty").mkdir()
-
     with pytest.raises(AssertionError, match="No drive was found"):
         store.manage("rebuild", "--drive", str(tmp_path / "empty"))

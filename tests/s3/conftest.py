@@ -29,36 +29,36 @@ _numbers = itertools.count(1)
 _RUN = secrets.token_hex(4)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def store() -> Iterator[LocalStore]:
     """A store as `make run` starts it."""
     with running_store(SETTINGS) as local:
         yield local
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def account(store: LocalStore) -> Account:
     return create_account(store, "main")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def other_account(store: LocalStore) -> Account:
     return create_account(store, "other")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def reader(store: LocalStore, account: Account) -> Account:
     """A user who may only read and list."""
     return create_user(store, account, "reader", "read")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def writer(store: LocalStore, account: Account) -> Account:
     """A user who may only write."""
     return create_user(store, account, "writer", "write")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def disabled(store: LocalStore, account: Account) -> Account:
     """A user who might do anything, and did, until the key was disabled."""
     user = create_user(store, account, "disabled", "admin")
@@ -67,17 +67,17 @@ def disabled(store: LocalStore, account: Account) -> Account:
     return user
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def s3(account: Account) -> BaseClient:
     return account.client()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def other_s3(other_account: Account) -> BaseClient:
     return other_account.client()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def raw(account: Account) -> Raw:
     return account.raw()
 

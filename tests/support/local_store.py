@@ -31,6 +31,8 @@ import requests
 from benchmarks import processes
 from benchmarks.client import Access
 from benchmarks.home import database_url
+from objstore_site.local.home import Home
+from tests.support import session
 from tests.support.repository import REPOSITORY
 
 READY_WITHIN_S = 180.0
@@ -96,14 +98,19 @@ class LocalStore:
             )
         self.wait_until_ready()
 
+    def skip_migrations(self) -> None:
+        """Under pytest, give a new home a database that is migrated but still empty."""
+        if session.is_active():
+            session.current().copy_migrated_server(Home(self.home).database)
+
     def console(self) -> tuple[str, requests.Session]:
         """The console's URL, once it answers, and a session with the operator's token."""
         url = f"http://127.0.0.1:{self._ports[1]}"
         wait_for(lambda: _status(f"{url}/api/v1/me") == 401, "the console", tail=self.log_tail)
         token = json.loads((self.home / "credentials.json").read_text())["api_token"]
-        session = requests.Session()
-        session.headers["Authorization"] = f"Bearer {token}"
-        return url, session
+        operator = requests.Session()
+        operator.headers["Authorization"] = f"Bearer {token}"
+        return url, operator
 
     def has_runner(self) -> bool:
         """Is a runner of ours alive?"""
@@ -235,6 +242,7 @@ def running_store(settings: Mapping[str, str] = SMALL) -> Iterator[LocalStore]:
     home.chmod(0o755)
     store = LocalStore(home, settings)
     try:
+        store.skip_migrations()
         store.start()
         yield store
     finally:

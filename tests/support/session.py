@@ -114,6 +114,23 @@ class Run:
         changes = _variables(self, database_url)
         return configuration.environment(changes)
 
+    def copy_migrated_server(self, data: Path) -> None:
+        """Make `data` the directory of a stopped PostgreSQL whose store database is migrated."""
+        original = self.directory / "migrated"
+        with _locked(self.directory / "migrated.lock"):
+            if not original.exists():
+                draft = EmbeddedPostgres(self.directory / "migrating", self.directory / "sock-2")
+                draft.start()
+                try:
+                    create_database(draft.url("postgres"), "objstore")
+                    self._migrate(draft.url())
+                finally:
+                    draft.stop()
+                draft.data.rename(original)
+        data.parent.mkdir(parents=True, exist_ok=True)
+        # Unlike shutil, cp keeps the owner: as root, PostgreSQL runs as another user.
+        subprocess.run(["cp", "-a", original, data], check=True)
+
     def _clone(self, name: str) -> None:
         self.start_servers()
         with _locked(self.directory / "template.lock"):
@@ -125,20 +142,23 @@ class Run:
         if done.exists():
             return
         create_database(self.postgres.url("postgres"), TEMPLATE)
+        self._migrate(self.postgres.url(TEMPLATE))
+        with psycopg.connect(self.postgres.url("postgres"), autocommit=True) as connection:
+            # Nobody connects any more, autovacuum neither: a busy template cannot be copied.
+            connection.execute(f"alter database {TEMPLATE} with allow_connections false")
+        done.touch()
+
+    def _migrate(self, url: str) -> None:
         migrated = subprocess.run(
             [sys.executable, "manage.py", "migrate", "--verbosity", "0"],
             cwd=REPOSITORY,
-            env=self.process_environment(self.postgres.url(TEMPLATE)),
+            env=self.process_environment(url),
             capture_output=True,
             text=True,
             check=False,
         )
         if migrated.returncode != 0:
             raise RuntimeError(f"the migrations fail:\n{migrated.stdout}{migrated.stderr}")
-        with psycopg.connect(self.postgres.url("postgres"), autocommit=True) as connection:
-            # Nobody connects any more, autovacuum neither: a busy template cannot be copied.
-            connection.execute(f"alter database {TEMPLATE} with allow_connections false")
-        done.touch()
 
 
 _run: Run | None = None
@@ -148,6 +168,11 @@ def current() -> Run:
     """The run this process is part of."""
     assert _run is not None
     return _run
+
+
+def is_active() -> bool:
+    """False in campaigns that use the test support without pytest."""
+    return _run is not None
 
 
 def begin() -> None:

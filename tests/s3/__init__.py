@@ -1,0 +1,1 @@
+"""The S3 API, tested with boto3 and raw requests."""
