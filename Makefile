@@ -14,10 +14,10 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run run-regions test test-quick lint types format bench chaos cluster-test deploy-check clients conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions venv-test test test-quick test-extended lint types format bench chaos cluster-test deploy-check clients conformance fuzz lock clean
 
 help: ## List these commands
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 venv: $(STAMP) ## Create .venv with the dependencies for running and testing
 
@@ -51,7 +51,9 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 	-@$(PYTHON) -m tests.clients.installed s5cmd vault
 	@touch $@
 
-test: $(VENV)/.installed-clients ## Run every test on real PostgreSQL and Redis
+venv-test: $(VENV)/.installed-clients
+
+test: venv-test ## Run the test suite on real PostgreSQL and Redis
 	@$(COMPILE)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) $(TESTS)
 
@@ -59,6 +61,10 @@ test-quick: venv ## The unit and architecture tests, without start-up, rebuild a
 	@$(COMPILE)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit \
 		--ignore tests/unit/objstore_site
+
+test-extended: venv ## Slow variants and controls of the whole-store tests, which `make test` leaves out
+	@$(COMPILE)
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model
 
 lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .

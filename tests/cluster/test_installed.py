@@ -105,8 +105,8 @@ def test_the_command_explains_itself_without_a_store(store, arguments, code, out
     ("count", "policy", "promise"),
     [
         (1, "rep-1", "There is no redundancy"),
-        (2, "rep-2", "survives the loss of 1 drive."),
-        (5, "ec-3-2", "survives the loss of 2 drives"),
+        pytest.param(2, "rep-2", "survives the loss of 1 drive.", marks=pytest.mark.extended),
+        pytest.param(5, "ec-3-2", "survives the loss of 2 drives", marks=pytest.mark.extended),
     ],
 )
 def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, policy, promise):

@@ -19,7 +19,6 @@ from tests.support.power_cuts import PowerCuts
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1500)]
 
-CUTS = 4
 WITHIN_S = 2.0
 # Every object lost is asked for more than once: few are enough.
 CARELESS_CUTS = 20
@@ -34,11 +33,19 @@ def any_disk() -> Iterator[FileSystem]:
         yield made
 
 
-def test_nothing_acknowledged_is_lost_when_the_power_is_cut(disk, tmp_path):
-    life = PowerCuts(disk, tmp_path / "ledger", seed=1)
+def test_nothing_acknowledged_is_lost_when_the_power_is_cut(any_disk, tmp_path):
+    check_cuts(PowerCuts(any_disk, tmp_path / "ledger", seed=1), cuts=2)
+
+
+@pytest.mark.extended
+def test_nothing_is_lost_in_five_cuts_on_each_file_system(disk, tmp_path):
+    check_cuts(PowerCuts(disk, tmp_path / "ledger", seed=3), cuts=5)
+
+
+def check_cuts(life, *, cuts):
     try:
         life.store.start()
-        for _ in range(CUTS // len(power.usable())):
+        for _ in range(cuts):
             life.cut(life.live(), within_s=WITHIN_S)
             life.store.start()
         found = life.judge()
@@ -49,6 +56,7 @@ def test_nothing_acknowledged_is_lost_when_the_power_is_cut(disk, tmp_path):
     assert found.acknowledged > 10 * life.cuts
 
 
+@pytest.mark.extended
 def test_with_the_fsyncs_left_out_power_cuts_lose_what_was_acknowledged(any_disk, tmp_path):
     settings = {**power_cuts.SETTINGS, **power_cuts.CARELESS}
     life = PowerCuts(any_disk, tmp_path / "ledger", seed=2, settings=settings)

@@ -116,11 +116,17 @@ class Objects:
         return str(answer["ETag"])
 
 
-def test_a_store_without_its_database_and_three_drives_is_rebuilt(store: LocalStore) -> None:
+def test_a_store_without_its_database_and_three_drives_is_rebuilt(
+    store: LocalStore, tmp_path: Path
+) -> None:
     objects = Objects(store)
+    with pytest.raises(AssertionError, match="already running"):
+        store.manage("rebuild")
     wait_for(lambda: '"rewrapping": false' in store.manage("kms", "list", "--json"), "the rewrap")
     before = at_rest(store)
     store.kill_everything()
+    with pytest.raises(AssertionError, match="No drive was found"):
+        store.manage("rebuild", "--drive", str(tmp_path))
     assert not [
         file for file in store.home.rglob("*") if file.is_file() and SECRET in file.read_bytes()
     ]
@@ -177,6 +183,7 @@ def differences(
     }
 
 
+@pytest.mark.extended
 def test_what_clients_were_told_is_there_but_for_the_last_seconds(
     store: LocalStore, tmp_path: Path
 ) -> None:
@@ -189,13 +196,3 @@ def test_what_clients_were_told_is_there_but_for_the_last_seconds(
 
     found.demand_clean()
     assert found.acknowledged > 300
-
-
-def test_a_running_store_and_empty_drives_are_refused(store: LocalStore, tmp_path: Path) -> None:
-    with pytest.raises(AssertionError, match="already running"):
-        store.manage("rebuild")
-
-    store.kill_everything()
-    (tmp_path / "empty").mkdir()
-    with pytest.raises(AssertionError, match="No drive was found"):
-        store.manage("rebuild", "--drive", str(tmp_path / "empty"))

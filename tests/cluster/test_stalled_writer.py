@@ -17,7 +17,7 @@ from tests.support.campaign import Campaign
 from tests.support.load import Mix
 from tests.support.local_store import SMALL, LocalStore, running_store
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(900)]
 
 # Hardly any key is written twice: nothing may hide what was lost.
 MIX = Mix(clients=6, keys=100_000, buckets=("plain",), weights={"put": 1})

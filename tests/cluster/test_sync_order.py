@@ -178,6 +178,7 @@ def test_bytes_and_names_are_durable_before_the_transaction_begins(store, tmp_pa
     assert not wanting
 
 
+@pytest.mark.extended
 def test_with_the_fsyncs_left_out_every_object_is_found_wanting(careless_store, tmp_path):
     objects, traced = kept(careless_store), calls(tmp_path)
 

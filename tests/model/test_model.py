@@ -36,6 +36,7 @@ def test_the_store_answers_as_the_dictionary_does(store: LocalStore) -> None:
     run(store, Model, examples=40, steps=25)
 
 
+@pytest.mark.extended
 def test_it_does_so_across_restarts_and_background_work(store: LocalStore) -> None:
     taken = run_worked(store, seed=1, examples=4, steps=25)
 
