@@ -14,7 +14,7 @@ from urllib3 import HTTPResponse
 
 from tenants import credentials
 from tests.support.asgi import ENDPOINT
-from tests.support.raw_asgi import Request
+from tests.support.raw_asgi import Request, plain
 
 
 @cache
@@ -65,6 +65,17 @@ def refused(code, match=None):
     with pytest.raises(ClientError, match=match) as caught:
         yield
     assert caught.value.response["Error"]["Code"] == code
+
+
+def posted_form(s3, bucket, key, text):
+    """A signed browser upload, for `Site.send_s3`."""
+    fields = s3.generate_presigned_post(bucket, key)["fields"] | {"file": text}
+    body = "".join(
+        f'--b\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'
+        for name, value in fields.items()
+    )
+    form = {"content-type": "multipart/form-data; boundary=b"}
+    return plain("POST", f"/{bucket}", f"{body}--b--\r\n".encode(), form)
 
 
 def read(s3, bucket, key, **options):

@@ -19,7 +19,7 @@ from objects.services import write
 from replication.models import Link
 from tenants import limits
 from tenants.models import Audit
-from tests.rest.boto import read, refused, upload_parts
+from tests.rest.boto import posted_form, read, refused, upload_parts
 from tests.rest.replicating import DELETES, link, run
 from workers import gauges
 from workers.usage import FOLD
@@ -124,6 +124,27 @@ def test_a_full_bucket_refuses_copies_and_allows_moves(api, s3, bucket):
     assert "QuotaExceeded" in batch("copy")
     batch("move")
     assert (read(s3, bucket, "b"), used(api, bucket)) == (b"xxxxx", (5, 1))
+
+
+def test_a_post_form_needs_room(site, api, s3, bucket):
+    limit(api, bucket, quota_bytes=6)
+
+    stored, denied = (site.send_s3(posted_form(s3, bucket, key, "text")) for key in "ab")
+
+    assert (stored.status, denied.status) == (204, 403)
+    assert b"QuotaExceeded" in denied.body
+    assert used(api, bucket) == (4, 1)
+
+
+def test_restoring_a_version_needs_room(api, s3, versioned):
+    put(api, versioned, "a", 4)
+    s3.delete_object(Bucket=versioned, Key="a")
+    limit(api, versioned, quota_bytes=6)
+
+    denied = api.post(f"buckets/{versioned}/versions/restore", {"key": "a"}, expect=403)
+
+    assert b"QuotaExceeded" in denied.content
+    assert used(api, versioned) == (4, 0)
 
 
 def test_a_tenant_quota_spans_its_buckets_and_only_operators_set_it(api, operator, bucket):

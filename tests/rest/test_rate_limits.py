@@ -1,5 +1,6 @@
 """Rate limits through S3 and REST, with real Redis."""
 
+import json
 from dataclasses import replace
 from time import monotonic
 
@@ -15,6 +16,7 @@ from tenants import credentials, limits
 from tenants.callers import load_caller
 from tenants.iam import sessions
 from tenants.iam.actors import Actor
+from tests.rest.boto import posted_form
 from tests.support.raw_asgi import in_header, plain
 
 TRIES = 20
@@ -113,16 +115,25 @@ def test_denied_requests_count_against_their_signer(api, other, bucket):
 
 def test_post_forms_are_limited(site, api, s3, bucket):
     limit_to_one("tenant", api, bucket)
-    fields = s3.generate_presigned_post(bucket, "posted")["fields"] | {"file": "text"}
-    body = "".join(
-        f'--b\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'
-        for name, value in fields.items()
-    )
-    form = {"content-type": "multipart/form-data; boundary=b"}
-    request = plain("POST", f"/{bucket}", f"{body}--b--\r\n".encode(), form)
+    request = posted_form(s3, bucket, "posted", "text")
 
     assert site.send_s3(request).status == 204
     assert b"SlowDown" in first_refusal(lambda: site.send_s3(request)).body
+
+
+def test_a_website_counts_against_its_bucket(site, api, s3, bucket):
+    allow = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
+    allow["Resource"] = f"arn:aws:s3:::{bucket}/*"
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [allow]}))
+    s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration={"IndexDocument": {"Suffix": "i"}})
+    s3.put_object(Bucket=bucket, Key="i", Body=b"page")
+    limit_to_one("bucket", api, bucket)
+    request = plain("GET", "/", headers={"host": f"{bucket}.s3-website.localhost"})
+
+    assert site.send_s3(request).body == b"page"
+    refusal = first_refusal(lambda: site.send_s3(request))
+    assert dict(refusal.headers)[SCOPE_HEADER.encode()] == b"bucket"
+    assert b"retry-after" in dict(refusal.headers)
 
 
 def test_sessions_and_successors_keep_the_limit_of_their_key(api):

@@ -50,3 +50,17 @@ def test_peers_count_once_and_their_counters_outlast_them(tmp_path):
     assert "\ns3_requests_in_flight 11.0\n" in together
     assert "\ns3_put_object_total 11.0\n" in afterwards
     assert "\ns3_requests_in_flight 0.0\n" in afterwards
+
+
+def test_a_role_brings_its_own_metrics_port_and_takes_it_along(process_environment, tmp_path):
+    port = free_ports(1)[0]
+    command = [sys.executable, "-m", "objstore_site.serve", "beat", "--with-metrics"]
+    command += [f"--home={tmp_path}", f"--metrics-port={port}"]
+    with subprocess.Popen(command, cwd=REPOSITORY, env=process_environment) as beat:
+        try:
+            wait_for(lambda: is_up(port), "the metrics port")
+            assert requests.get(f"http://127.0.0.1:{port}/ready", timeout=30).text == "READY\n"
+            assert requests.get(f"http://127.0.0.1:{port}/metrics", timeout=30).ok
+        finally:
+            beat.kill()
+    wait_for(lambda: not is_up(port), "the metrics port to end")
