@@ -67,7 +67,8 @@ def run(suite: Path, kit: Path, arguments: list[str], home: Path) -> int:
         for key in ("testkey-1", "testkey-2"):
             store.manage("kms", "create", key)
         environment = {**os.environ, **suite_environment(store)}
-        command = ["bash", str(kit / "run_s3tests.sh"), str(suite), *arguments]
+        # One lifecycle case sleeps for the whole of the default time-out of 120 s.
+        command = ["bash", str(kit / "run_s3tests.sh"), str(suite), "-t", "300", *arguments]
         return subprocess.run(command, env=environment, check=False).returncode
     finally:
         store.stop()
