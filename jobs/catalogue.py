@@ -43,6 +43,9 @@ class Family:
     window: int = 256
     # A long pass frees its worker this often, and stays away longer while encode or repair wait.
     slice_s: float | None = None
+    # It may wait for a tier, remote, event target or KMS. Such jobs run on threads of a separate
+    # worker, so they never take a process from repair.
+    external: bool = False
 
     def __post_init__(self) -> None:
         assert self.name.isidentifier(), self.name
@@ -138,6 +141,7 @@ TRANSITION = Family(
     every_s=min(15, LIFECYCLE.every_s or 1),
     attempts=5,
     slice_s=3.0,
+    external=True,
 )
 RESTORE = Family(
     name="restore",
@@ -145,6 +149,7 @@ RESTORE = Family(
     every_s=min(300, LIFECYCLE.every_s or 1),
     attempts=5,
     slice_s=3.0,
+    external=True,
 )
 REENCODE = Family(
     name="reencode",
@@ -157,11 +162,13 @@ REWRAP = Family(
     does="Wraps the data keys of encrypted objects with the newest version of a KMS key.",
     subject="KMS key",
     slice_s=3.0,
+    external=True,
 )
 COLLECT_REMOTE = Family(
     name="collect_remote",
     does="Deletes copies on remote tiers that no version needs.",
     every_s=60,
+    external=True,
 )
 SWEEP_UPLOADS = Family(
     name="sweep_uploads",
@@ -182,6 +189,7 @@ DELIVER = Family(
     name="deliver",
     does="Sends queued notifications to a target.",
     subject="event target",
+    external=True,
 )
 REPLICATION = Family(
     name="replication",
@@ -193,6 +201,7 @@ REPLICATE = Family(
     does="Sends a link's backlog to its destination.",
     subject="link",
     backoff_max_s=20.0,
+    external=True,
 )
 REPLICATION_RESYNC = Family(
     name="replication_resync",
@@ -203,11 +212,13 @@ REPLICATION_VERIFY = Family(
     name="replication_verify",
     does="Compares a bucket with a replication destination.",
     subject="link and mode",
+    external=True,
 )
 IMPORT = Family(
     name="imports",
     does="Imports buckets from another store.",
     subject="import",
+    external=True,
 )
 USAGE = Family(
     name="usage",
@@ -223,6 +234,7 @@ BATCH = Family(
     name="batch",
     does="Deletes, copies, moves or restores the objects below a prefix for a user.",
     subject="bucket and request",
+    external=True,
 )
 PARTITIONS = Family(
     name="partitions",
