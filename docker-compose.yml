@@ -112,7 +112,7 @@ services:
     command: ["python", "-m", "objstore_site.serve", "console", "--with-metrics"]
     environment:
       <<: *environment
-      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-journal
+      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal
     ports: ["127.0.0.1:${OBJSTORE_CONSOLE_PORT:-9001}:9001"]
 
   dispatcher:
@@ -121,7 +121,11 @@ services:
 
   worker:
     <<: *store
-    command: ["python", "-m", "objstore_site.serve", "worker", "--with-metrics"]
+    command: ["python", "-m", "objstore_site.serve", "worker", "--pool", "storage", "--with-metrics"]
+
+  worker-external:
+    <<: *store
+    command: ["python", "-m", "objstore_site.serve", "worker", "--pool", "external", "--with-metrics"]
 
   worker-journal:
     <<: *store

@@ -189,7 +189,8 @@ class Caches:
 @dataclass(frozen=True, kw_only=True)
 class Jobs:
     """Background work."""
-    workers: int = setting("2", "Worker processes of one Celery worker.", kind=text.positive)
+    workers: int = setting("2", "Processes of one worker for the store's own jobs, such as repair.", kind=text.positive)
+    external_threads: int = setting("16", "Threads of one worker for jobs that call a tier, remote, event target or KMS. Each destination takes one at a time.", kind=text.positive)
     poll_s: float = setting("1", "How often the dispatcher polls for due jobs.", kind=text.positive_number)
     sweep_after_s: float = setting("60", "Delay before a job lost in delivery is sent again.", kind=text.positive_number)
     save_every_s: float = setting("5", "How often a running job saves its progress.", kind=text.positive_number)

@@ -25,6 +25,7 @@ from core.settings.flags import consume_flags, settings_parser
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
 from objstore_site.local.drives import node_drives, remembered_drives
+from objstore_site.processes import worker_pools
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
@@ -65,11 +66,15 @@ def node(arguments: argparse.Namespace) -> None:
 
 
 def worker(arguments: argparse.Namespace) -> None:
-    """Background jobs: a Celery worker over all queues, or the given ones."""
-    os.nice(BACKGROUND_NICE)
-    options = ["--concurrency", str(arguments.concurrency or config().jobs.workers)]
+    """Background jobs: both pools of Celery workers, one of them, or the given queues."""
     if arguments.queues:
+        options = ["--concurrency", str(arguments.concurrency or config().jobs.workers)]
         options += ["--queues", arguments.queues, "--hostname", f"{arguments.queues}@%h"]
+    elif arguments.pool:
+        options = worker_pools.celery_options(arguments.pool, config().jobs, arguments.concurrency)
+    else:
+        sys.exit(worker_pools.run_both(arguments.concurrency))
+    os.nice(BACKGROUND_NICE)
     # Nobody listens to what workers would tell one another.
     _celery("worker", *options, "--without-gossip", "--without-mingle", "--without-heartbeat")
 
@@ -148,9 +153,17 @@ def _parser() -> argparse.ArgumentParser:
             one.add_argument("--name", help="node name in the cluster")
             one.add_argument("--drives", nargs="*", help="drive directories")
         if name == "worker":
-            one.add_argument("--queues", metavar="QUEUE", help="job queues to consume")
+            which = one.add_mutually_exclusive_group()
+            which.add_argument(
+                "--pool",
+                choices=worker_pools.POOLS,
+                help="only the store's own jobs, or only those that call outside parties",
+            )
+            which.add_argument("--queues", metavar="QUEUE", help="job queues to consume")
             one.add_argument(
-                "--concurrency", type=int, help="number of processes (OBJSTORE_JOBS_WORKERS)"
+                "--concurrency",
+                type=int,
+                help="number of processes (OBJSTORE_JOBS_WORKERS), or threads of the external pool",
             )
     return parser
 

@@ -23,7 +23,9 @@ def pause_s(family: Family) -> float:
     """The pause after a time slice: while urgent jobs wait, all passes share under one worker."""
     if family.slice_s is None or not statements.one(_BACKLOG, [ENCODE.name, REPAIR.name]):
         return 0.0
-    sliced = [name for name, one in FAMILIES.items() if one.slice_s]
+    # Only those of the same pool: moves to a silent tier must not lengthen the pause of a drain.
+    pool = [one for one in FAMILIES.values() if one.external == family.external]
+    sliced = [one.name for one in pool if one.slice_s]
     passes = Job.objects.filter(family__in=sliced, state__in=[READY, LEASED]).count()
     return min(family.slice_s * passes, LONGEST_WAIT_S)
 

@@ -30,15 +30,10 @@ class Renewals:
         self._changed = threading.Condition()
         self._held: dict[int, Lease] = {}
         self._thread: threading.Thread | None = None
-        self._pid = 0
 
     @contextmanager
     def hold(self, lease: Lease) -> Iterator[None]:
         """Renew `lease` from the background for the length of the block."""
-        if self._pid != os.getpid():
-            # A lock taken by another thread at the time of the fork stays taken in the child.
-            self.__init__()  # type: ignore[misc]  # as good as new
-            self._pid = os.getpid()
         with self._changed:
             self._held[lease.token] = lease
             if self._thread is None:
@@ -89,3 +84,5 @@ def _is_due(lease: Lease) -> bool:
 
 
 renewals = Renewals()
+# A lock taken by another thread at the time of the fork stays taken in the child.
+os.register_at_fork(after_in_child=lambda: Renewals.__init__(renewals))

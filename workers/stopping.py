@@ -10,6 +10,12 @@ import mmap
 _byte = mmap.mmap(-1, 1)
 
 
+def detach() -> None:
+    """Take a byte of its own: workers from one fork server would otherwise stop one another."""
+    global _byte
+    _byte = mmap.mmap(-1, 1)
+
+
 def request() -> None:
     """Ask every job of this process and its children to stop after its present step."""
     _byte[0] = 1

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import threading
 from collections.abc import Collection, Coroutine, Mapping, Sequence
 from concurrent.futures import Future
 from typing import Any, Protocol, TypeVar
@@ -139,14 +140,16 @@ class ClusterStorage:
 
 
 _opened: tuple[int, Storage] | None = None
+_opening = threading.Lock()
 
 
 def storage() -> Storage:
     """This process's view of the drives, fresh."""
     global _opened
-    if _opened is None or _opened[0] not in (os.getpid(), 0):
-        os.nice(max(0, NICENESS - os.nice(0)))
-        _opened = (os.getpid(), ClusterStorage())
+    with _opening:
+        if _opened is None or _opened[0] not in (os.getpid(), 0):
+            os.nice(max(0, NICENESS - os.nice(0)))
+            _opened = (os.getpid(), ClusterStorage())
     _opened[1].refresh()
     return _opened[1]
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
+import threading
 from base64 import b64decode
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -25,6 +26,8 @@ from workers.registry import handler_of
 from workers.runner import run_job
 
 log = logging.getLogger(__name__)
+# The threads of the external pool share one metrics file.
+_metrics_lock = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +56,8 @@ def _task(family: Family) -> Task[[str], None]:
 def _write_metrics() -> None:
     """After every job: nobody knows when the next one comes, or whether this process sees it."""
     try:
-        metrics.write(config().home / "run" / "metrics", "worker")
+        with _metrics_lock:
+            metrics.write(config().home / "run" / "metrics", "worker")
     except OSError as why:
         log.warning("metrics cannot be written", extra={"why": str(why)})
 

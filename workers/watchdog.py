@@ -12,7 +12,7 @@ import signal
 import threading
 from typing import Any
 
-from celery.signals import worker_ready, worker_shutting_down
+from celery.signals import worker_init, worker_ready, worker_shutting_down
 from celery.worker import state
 from django.db import Error, connection
 
@@ -50,6 +50,11 @@ def oldest_waiting_s(families: list[str]) -> float | None:
 
 
 _stop = threading.Event()
+
+
+@worker_init.connect
+def _init(**_: Any) -> None:
+    stopping.detach()
 
 
 @worker_ready.connect

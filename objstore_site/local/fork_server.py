@@ -38,6 +38,7 @@ LOADED = (
     "objstore_site.celery",
     "celery.bin.celery",
     "celery.concurrency.prefork",
+    "celery.concurrency.thread",
     "celery.worker.consumer",
     "celery.apps.worker",
     "kombu.transport.redis",

@@ -27,6 +27,8 @@ MALLOC = {
     "MALLOC_MMAP_THRESHOLD_": "262144",
     "MALLOC_TRIM_THRESHOLD_": "1048576",
 }
+STORAGE = ["worker", "--pool", "storage"]
+EXTERNAL = ["worker", "--pool", "external"]
 # The journal is seconds behind at most, whatever the other jobs are at.
 JOURNAL = ["worker", "--queues", "journal", "--concurrency", str(JOURNAL_WORKERS)]
 # Doors first, so that nothing new arrives; nodes last, since everybody else hands work over to
@@ -71,7 +73,8 @@ class Plan:
     def background(self) -> list[Child]:
         """Everything that may come a second later."""
         return [
-            self._serving("worker", WORK, self.fork_server, "worker"),
+            self._serving("worker", WORK, self.fork_server, *STORAGE),
+            self._serving("worker-external", WORK, self.fork_server, *EXTERNAL),
             self._serving("worker-journal", WORK, self.fork_server, *JOURNAL),
             self._serving("beat", DOORS, self.fork_server, "beat"),
             self._serving("console", DOORS, self.fork_server, "console"),

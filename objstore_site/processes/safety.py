@@ -66,7 +66,8 @@ def connections_needed(config: Config, *, at_peak: bool = True) -> int:
 
     The console and the job workers open an object store's connections only when they need them.
     """
-    stores = config.s3.workers + (1 + config.jobs.workers if at_peak else 0)
+    stores = config.s3.workers + (2 + config.jobs.workers if at_peak else 0)
+    external = config.jobs.external_threads + WORKER_CONNECTIONS if at_peak else 0
     database = config.database
     per_gateway = (
         database.lookup_connections
@@ -80,6 +81,7 @@ def connections_needed(config: Config, *, at_peak: bool = True) -> int:
         stores * per_gateway
         + config.console.threads
         + (config.jobs.workers + JOURNAL_WORKERS) * WORKER_CONNECTIONS
+        + external
         + OTHER_CONNECTIONS
     )
 

@@ -25,9 +25,13 @@ roles:
     autoscaling: {min: 2, max: 10, cpuPercent: 70}
     resources: {requests: {cpu: "2", memory: 1Gi}}
   worker:
-    args: [worker]
+    args: [worker, --pool, storage]
     autoscaling: {min: 2, max: 10, cpuPercent: 70}
     resources: {requests: {cpu: "1", memory: 1Gi}}
+  external:
+    args: [worker, --pool, external]
+    replicas: 2
+    resources: {requests: {cpu: 500m, memory: 1Gi}}
   journal:
     args: [worker, --queues, journal, --concurrency, "2"]
     replicas: 2

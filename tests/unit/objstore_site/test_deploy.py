@@ -71,3 +71,13 @@ def test_every_way_to_start_sets_the_allocator_alike(file: str) -> None:
     told = dict(re.findall(r"(MALLOC_\w+)=(\d+)", (REPOSITORY / file).read_text()))
 
     assert told == plan.MALLOC
+
+
+def test_compose_and_helm_run_each_pool_and_the_journal_apart():
+    chart = yaml.safe_load((REPOSITORY / "deploy/helm/objstore/values.yaml").read_text())
+    helm = [role["args"] for role in chart["roles"].values()]
+    compose = [COMPOSE["services"][service]["command"][3:-1] for service in OURS]
+
+    for started in (helm, compose):
+        workers = [command for command in started if command[:1] == ["worker"]]
+        assert sorted(workers) == sorted([plan.STORAGE, plan.EXTERNAL, plan.JOURNAL])

@@ -1,0 +1,73 @@
+"""The two pools of job workers, and running both under one `objstore serve worker`.
+
+The `storage` pool has a few processes for the store's own work. The `external` pool has one process
+with many threads for jobs that may wait for a tier, remote, event target or KMS.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from types import FrameType
+
+from core.config import Jobs
+from jobs.catalogue import FAMILIES
+from objstore_site.local import privileges
+
+STORAGE, EXTERNAL = "storage", "external"
+POOLS = (STORAGE, EXTERNAL)
+
+
+def queues(pool: str) -> list[str]:
+    """The Celery queues that this pool consumes. Each queue belongs to exactly one pool."""
+    is_external = pool == EXTERNAL
+    return sorted({family.queue for family in FAMILIES.values() if family.external == is_external})
+
+
+def celery_options(pool: str, settings: Jobs, concurrency: int | None) -> list[str]:
+    """The arguments of `celery worker` for this pool."""
+    kind, size = "prefork", settings.workers
+    if pool == EXTERNAL:
+        kind, size = "threads", settings.external_threads
+    return [
+        *("--pool", kind, "--concurrency", str(concurrency or size)),
+        *("--queues", ",".join(queues(pool)), "--hostname", f"{pool}@%h"),
+    ]
+
+
+def run_both(concurrency: int | None) -> int:
+    """Run each pool as a child until one ends, then stop the other. Returns the first exit code.
+
+    `concurrency` is the size of the storage pool. Settings reach the children by the environment.
+    """
+    sizes = {STORAGE: ["--concurrency", str(concurrency)] if concurrency else [], EXTERNAL: []}
+    command = [sys.executable, "-m", "objstore_site.serve", "worker"]
+    children = [
+        subprocess.Popen(
+            [*command, "--pool", pool, *sizes[pool]],
+            # Its own group, so that Ctrl-C reaches it once: Celery abandons its jobs at the second.
+            process_group=0,
+            preexec_fn=privileges.dying_with(os.getpid(), signal.SIGTERM),
+        )
+        for pool in POOLS
+    ]
+
+    def stop(signum: int = 0, frame: FrameType | None = None) -> None:
+        for child in children:
+            child.terminate()
+
+    for one in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(one, stop)
+    ended = None
+    while ended is None:
+        # Another child, the metrics port, may end first.
+        pid, status = os.wait()
+        ended = next((child for child in children if child.pid == pid), None)
+    children.remove(ended)
+    stop()
+    for child in children:
+        child.wait()
+    code = os.waitstatus_to_exitcode(status)
+    return code if code >= 0 else 128 - code
