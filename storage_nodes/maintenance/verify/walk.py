@@ -125,7 +125,7 @@ def verify(cluster: Cluster, wanted: Wanted, progress: Progress | None = None) -
         for drive in cluster.drives:
             if wanted.drive in (None, drive):
                 try:
-                    orphans = _orphans(cluster.store(drive), drive)
+                    orphans = _orphans(bridge.run(_store_of(cluster, drive)), drive)
                 except (StoreError, OSError):
                     result.unlisted.append(drive)
                     continue
@@ -222,6 +222,11 @@ def _owed(row: SegmentRow, finding: Finding) -> Finding:
         return finding
     state = "missing" if finding.kind == "missing" else "corrupt"
     return replace(finding, owed=layouts.noticed(row, finding.index, state))
+
+
+async def _store_of(cluster: Cluster, drive: int) -> ShardStore:
+    """On the event loop: the first use of a drive opens connections that belong to it."""
+    return cluster.store(drive)
 
 
 def _orphans(store: ShardStore, drive: int) -> list[Finding]:

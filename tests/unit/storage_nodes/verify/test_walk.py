@@ -208,3 +208,16 @@ def test_a_drive_that_does_not_answer_is_waited_for_once(stock: Stock) -> None:
     assert held > 1
     assert document["unreachable"] == [{"drive": silent, "shards": held}]
     assert asked == ["open"]
+
+
+def test_a_drive_without_shards_is_first_reached_on_the_event_loop(stock):
+    def store(drive):
+        asyncio.get_running_loop()  # as the HTTP client of a node on another host needs
+        return stock.drives.everything[drive]
+
+    cluster = walk.Cluster(id=stock.drives.cluster, store=store, drives=(1, 2))
+
+    result = walk.verify(cluster, walk.Wanted())
+
+    assert result.is_whole
+    assert result.unlisted == []
