@@ -5,13 +5,13 @@ The health monitor queues a pass whenever the writable drives change.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from core import clock
 from core.config import config
 from django_common import statements
-from jobs.catalogue import REBALANCE
+from jobs.catalogue import LONGEST_WAIT_S, REBALANCE
 from jobs.enqueue import enqueue
 from jobs.step import Step
 from storage_nodes.cluster import balance, draining
@@ -28,6 +28,8 @@ from workers.storage import Storage, storage
 PAGE = 200
 # A pass in which moves failed, as while a node restarts, is repeated after this long.
 RETRY_AFTER = timedelta(seconds=60)
+# So is one that began while badly spread segments were still open, as a pack is just after a join.
+OPEN_RETRY_AFTER = timedelta(seconds=20)
 
 # Fresh copies that are about to be erasure-coded are not worth moving.
 _SETTLED = f"""{AT_REST} AND (state = 'stored' OR starts_with(storage_policy, 'rep-')
@@ -66,6 +68,11 @@ def rebalance(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             yield from limit.after(sum(outcomes) * row.shard_bytes, step)
     if failed:
         enqueue(REBALANCE, "retry", run_at=clock.now() + RETRY_AFTER)
+    elif cursor.get("skips_crowded"):
+        # Longer after a long pass, so that an upload of hours does not keep passes running.
+        took = clock.now() - datetime.fromisoformat(cursor["began"])
+        wait = min(max(OPEN_RETRY_AFTER, 10 * took), timedelta(seconds=LONGEST_WAIT_S))
+        enqueue(REBALANCE, "retry", run_at=clock.now() + wait)
     yield Step(done=done, total=done)
 
 
@@ -78,8 +85,19 @@ def _begin(here: Storage) -> dict[str, Any]:
         "done": 0,
         "total": layouts.count(_SETTLED),
         "failed": False,
+        "skips_crowded": _has_crowded_open_segments(here),
         "loads": _to_json(balance.loads(here.for_journal(), held)),
     }
+
+
+def _has_crowded_open_segments(here: Storage) -> bool:
+    """Whether a segment that is still being written will need a move once it is at rest."""
+    writable = here.writable()
+    planner = Planner({**here.drives, **{one.id: one for one in writable}}, writable)
+    return any(
+        set(row.drives) <= planner.drives.keys() and planner.next_move(row)
+        for row in layouts.walk(None, "state IN ('open', 'writing')")
+    )
 
 
 def _to_json(loads: Mapping[int, Load]) -> dict[str, Any]:

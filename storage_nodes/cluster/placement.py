@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from hashlib import blake2b
 from math import log
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 from uuid import UUID
 
 from storage_nodes.policy import StoragePolicy
@@ -50,6 +50,23 @@ class Candidate(Protocol):
 Drive = TypeVar("Drive", bound=Candidate)
 
 
+class Spread(NamedTuple):
+    """Over how many zones, nodes and drives the copies of something are spread."""
+
+    zones: int
+    nodes: int
+    drives: int
+
+    @classmethod
+    def of(cls, drives: Collection[Candidate]) -> "Spread":
+        zones, nodes = {one.zone for one in drives}, {one.node for one in drives}
+        return cls(len(zones), len(nodes), len(drives))
+
+    def covers(self, other: "Spread") -> bool:
+        """Whether it is at least as wide in every respect."""
+        return all(own >= theirs for own, theirs in zip(self, other, strict=True))
+
+
 def in_group(drives: Iterable[Drive], policy: StoragePolicy) -> list[Drive]:
     """The drives that may hold data of this policy."""
     return [drive for drive in drives if drive.group == policy.group]
@@ -70,10 +87,15 @@ def place(drives: Iterable[Candidate], policy: StoragePolicy, segment_id: UUID) 
     return replace(drives, policy, segment_id, keep=(), count=policy.width)
 
 
-def place_stably(drives: Iterable[Candidate], policy: StoragePolicy, seed: UUID) -> list[int]:
-    """Like `place`, but over all groups, and with a result that does not change as drives fill."""
+def place_stably(
+    drives: Iterable[Candidate], policy: StoragePolicy, seed: UUID, kept: Sequence[Candidate] = ()
+) -> list[int]:
+    """Like `place`, but over all groups, and with a result that does not change as drives fill.
+
+    Drives in the zones and on the nodes of `kept` come last.
+    """
     ranked = _ranked(drives, seed, lambda drive: drive.weight)
-    return _choose(ranked, policy.width, policy.zone_cap, ())
+    return _choose(ranked, policy.width, policy.zone_cap, kept)
 
 
 def replace(

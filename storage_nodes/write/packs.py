@@ -29,7 +29,7 @@ from core.failpoints import declare
 from core.names import new_id
 from core.observability import metrics
 from storage_nodes.cluster.fleet import Avoided, Fleet
-from storage_nodes.cluster.placement import in_group, place
+from storage_nodes.cluster.placement import Candidate, Spread, in_group, place
 from storage_nodes.formats.shard_file import ShardHeader
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Stored
@@ -48,6 +48,9 @@ ATTEMPTS = 4
 _SEAL_ATTEMPTS = 5
 _RETRY_S = 1.0
 _READ_BYTES = 1 << 20
+# A pack that was opened around drives that had just failed is kept this long, so that a gateway
+# that cannot reach them does not try again with every write.
+PLACEMENT_RETRY_S = 15.0
 
 MID_SEAL = declare("pack.mid-seal", point="C15", doc="the segment is sealed, its copies still open")
 OPENED = declare("pack.opened", point="C15", doc="the row of a pack is there, its files not yet")
@@ -63,6 +66,7 @@ class _Lane:
     pack: Pack | None = None
     spare: Pack | None = None
     opening: "asyncio.Task[Pack] | None" = None
+    keep_until: float = 0.0
 
 
 class Packs:
@@ -158,9 +162,11 @@ class Packs:
                 return
 
     def seal_due(self) -> None:
-        """Begin to seal what is old enough. Called about once a second."""
+        """Begin to seal what is old enough or could be placed better. Called once a second."""
         now = clock.monotonic()
         for lane in self._lanes.values():
+            if now >= lane.keep_until:
+                self._seal_if_crowded(lane)
             pack = lane.pack
             if pack is None:
                 continue
@@ -168,6 +174,13 @@ class Packs:
             enough = pack.used >= self._settings.seal_min_bytes
             if age >= self._settings.open_max_s or (enough and age >= self._settings.seal_after_s):
                 pack.close("due")
+
+    def _seal_if_crowded(self, lane: _Lane) -> None:
+        """Seal packs that span fewer zones, nodes or drives than a new one would."""
+        healthy = in_group(self._fleet.healthy(), lane.staged)
+        for pack in (lane.spare, lane.pack):
+            if pack is not None and _could_spread(pack.drives, healthy, lane, pack.segment_id):
+                pack.close("placement")
 
     async def close(self) -> None:
         """Seal everything that is open: what a clean stop owes."""
@@ -220,7 +233,8 @@ class Packs:
     async def _open(self, lane: _Lane, policy_name: str, quorum: int) -> Pack:
         staged = lane.staged
         for attempt in range(1, ATTEMPTS + 1):
-            drives = self._avoided.filter(in_group(self._fleet.healthy(), staged), staged.copies)
+            healthy = in_group(self._fleet.healthy(), staged)
+            drives = self._avoided.filter(healthy, staged.copies)
             segment_id = new_id()
             chosen = place(drives, staged, segment_id)
             if len(chosen) < quorum:
@@ -235,6 +249,8 @@ class Packs:
             created = sum(file is not None for file in files)
             if created == wanted or (attempt == ATTEMPTS and created >= quorum):
                 placed = list(zip(chosen, files, strict=True))
+                if _could_spread(chosen, healthy, lane, segment_id):
+                    lane.keep_until = clock.monotonic() + PLACEMENT_RETRY_S
                 return self._begin(segment_id, policy_name, staged, placed)
             await self._forget(segment_id, files)
         raise QuorumNotMet(segment=segment_id)
@@ -325,6 +341,15 @@ class Packs:
                 await asyncio.sleep(_RETRY_S)
             else:
                 return
+
+
+def _could_spread(
+    drives: Sequence[int], healthy: Sequence[Candidate], lane: _Lane, segment_id: UUID
+) -> bool:
+    """Whether placing a pack on the healthy drives would beat its copies on `drives`."""
+    best = place(healthy, lane.staged, segment_id)
+    have, could = (Spread.of([one for one in healthy if one.id in ids]) for ids in (drives, best))
+    return could > have
 
 
 def _pieces(source: BinaryIO) -> list[Buffer]:

@@ -7,6 +7,7 @@ import pytest
 
 from core import failpoints
 from core.errors import FailpointRaised, InvalidRequest
+from django_common import statements
 from jobs.models import Job
 from jobs.step import NotYet
 from storage_nodes.cluster import draining, exposure
@@ -15,6 +16,7 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, Node, SegmentCheck, Zone
 from tests.support.coded import payload_of
+from tests.support.drives import SealedPack
 from tests.support.sparse import coded_packs
 from tests.support.work import perform
 from workers import collect, drain, rebalance, scrub
@@ -105,3 +107,16 @@ def test_a_drain_survives_the_loss_of_its_job_until_it_is_stopped(drives):
 
     assert not Job.objects.filter(family="drain").exists()
     assert not Drive.objects.exclude(state="active", draining=False).exists()
+
+
+def test_a_pass_is_repeated_for_a_crowded_pack_that_was_still_open(drives):
+    pack = SealedPack(drives, [100])
+    open_on = (
+        "UPDATE segment SET state = 'open', owner = 'a gateway', lease_until = now(), drives = %s"
+        " WHERE id = %s"
+    )
+    retries = Job.objects.filter(family="rebalance", subject="retry")
+    for placed, is_repeated in (([1, 2, 3], False), ([1, 4, 7], True)):
+        statements.changed(open_on, placed, pack.id)
+        perform(rebalance.rebalance, full=True)
+        assert retries.exists() == is_repeated
