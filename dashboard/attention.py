@@ -18,7 +18,7 @@ from events.models import Delivery
 from jobs import feed_status
 from jobs.models import FAILED, Job, JobFamily
 from replication.models import Link
-from storage_nodes.cluster import default_policy, survey
+from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.models import Drive, Node
@@ -49,6 +49,7 @@ class Health:
 def health(forecast: capacity.Forecast | None) -> Health:
     measured = survey.latest()
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
+    findings += _journal()
     findings.sort(key=lambda finding: not finding.critical)
     if findings and findings[0].critical:
         return Health("danger", "The store needs your attention now.", findings)
@@ -135,6 +136,16 @@ def _data(measured: dict[str, Any]) -> Iterator[Finding]:
             "Run it now",
             "/ui/jobs/schedule/#type-scrub",
         )
+
+
+def _journal() -> Iterator[Finding]:
+    spare, url = exposure.of_journal(), "/ui/jobs/?type=journal"
+    nodes = Node.objects.filter(state=Node.State.UP, drive__state=Drive.State.ACTIVE).distinct()
+    if (spare["drives"] or 0) < 0:
+        text = "A journal file has no readable copy, so a lost database could not be rebuilt."
+        yield Finding(text, "See its job", url, True)
+    elif spare["nodes"] == 0 and nodes.count() > 1:
+        yield Finding("Part of the journal is on one node only.", "See its job", url)
 
 
 def _work() -> Iterator[Finding]:

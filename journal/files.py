@@ -1,6 +1,6 @@
 """Files of the journal on the cluster's drives: several copies, zones apart.
 
-Here: which drives, writing all copies at once, listing, mending, trashing. Not here: what is in
+Here: which drives, writing all copies at once, listing, copying, trashing. Not here: what is in
 them (`journal_format`, the `journal` family), reading them without nodes (`manage.py rebuild`).
 
 Four copies, one more than coded data may lose: any three drives may be gone, and the journal is
@@ -15,9 +15,11 @@ from contextlib import suppress
 from typing import TypeVar
 from uuid import UUID
 
+from core import clock
 from core.errors import QuorumNotMet, ShardCorrupt, ShardMissing, StoreError
 from core.wording import counted
 from journal.format import Decoder
+from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.placement import Candidate, place_stably
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.policy import policy
@@ -91,19 +93,24 @@ class Writing:
         stores: Stores,
         drives: Sequence[int],
         name: JournalName,
-        on_bad: Callable[[int], None] = lambda _: None,
+        avoided: Avoided | None = None,
+        enough: int = ENOUGH,
     ) -> "Writing":
-        """QuorumNotMet when too few drives take it."""
+        """QuorumNotMet when too few drives take it. Those that fail are added to `avoided`."""
         known = [drive for drive in drives if drive in stores]
-        enough = max(1, min(ENOUGH, len(drives)))
+        enough = max(1, min(enough, len(drives)))
+        avoided = avoided or Avoided()
 
         async def create(drive: int) -> ShardFile:
             return await stores[drive].create(name, purpose="shard")
 
+        began = clock.monotonic()
         made = await _each(known, create, name, enough=enough)
+        # A node that is still starting refuses at once, and must get files as soon as it serves.
+        avoid = avoided.add_briefly if clock.monotonic() - began < GRACE_S / 2 else avoided.add
         for drive in set(known) - set(made):
-            on_bad(drive)
-        writing = cls(name, made, enough=enough, on_bad=on_bad)
+            avoid(drive)
+        writing = cls(name, made, enough=enough, on_bad=avoided.add)
         if len(made) < enough:
             await writing.abandon()
             raise writing._too_few()
@@ -159,10 +166,11 @@ async def write(
     drives: Sequence[int],
     name: JournalName,
     pieces: Iterable[Buffer],
-    on_bad: Callable[[int], None] = lambda _: None,
+    avoided: Avoided | None = None,
+    enough: int = ENOUGH,
 ) -> list[int]:
     """A whole file; the drives it is durable on."""
-    writing = await Writing.begin(stores, drives, name, on_bad)
+    writing = await Writing.begin(stores, drives, name, avoided, enough)
     await writing.append(list(pieces))
     return await writing.publish()
 
@@ -197,32 +205,30 @@ async def trash(stores: Stores, name: JournalName, drives: Iterable[int]) -> Non
             await stores[drive].trash(name)
 
 
-async def mend(
-    stores: Stores,
-    name: JournalName,
-    held: set[int],
-    wanted: Sequence[int],
-    leaving: Iterable[int] = (),
-) -> bool:
-    """Copy a file that has too few copies to drives that lack it, from one that verifies.
+async def copy(
+    stores: Stores, name: JournalName, held: Iterable[int], target: int
+) -> tuple[bool, set[int]]:
+    """Copy a file to one more drive, from a holder whose copy verifies.
 
-    Copies on `leaving` drives are read, but not counted.
+    Returns whether that succeeded, and the holders whose copies turned out corrupt or missing.
     """
-    lacking = [drive for drive in wanted if drive not in held]
-    lacking = lacking[: max(0, COPIES.width - len(held.difference(leaving)))]
-    # What a drive that hangs cannot give would be held against the target.
-    for source in sorted(held, key=lambda drive: (stores[drive].is_silent, drive)):
-        for target in list(lacking):
-            try:
-                await _copy(stores[source], stores[target], name)
-            except (ShardCorrupt, ShardMissing):
-                break  # this source is no good: the next one
-            except TROUBLE:
-                pass
-            lacking.remove(target)
-        if not lacking:
-            return True
-    return not lacking
+    bad: set[int] = set()
+    readable = [drive for drive in held if drive in stores and target in stores]
+    # A second source tells a failing source from a failing target. Hung drives come last.
+    failures = 0
+    for source in sorted(readable, key=lambda drive: (stores[drive].is_silent, drive)):
+        try:
+            await _copy(stores[source], stores[target], name)
+        except (ShardCorrupt, ShardMissing):
+            bad.add(source)
+        except TROUBLE as why:
+            _say_without(target, name, str(why))
+            failures += 1
+            if failures == 2 or stores[target].is_silent:
+                break
+        else:
+            return True, bad
+    return False, bad
 
 
 def _names_on(stores: Stores) -> Callable[[int], Awaitable[list[JournalName]]]:

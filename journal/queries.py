@@ -36,13 +36,14 @@ SELECT lineage, origin, origin = journal_origin(), number, xid::text, s.id, snap
        previous_snapshot, snapshot_bytes, segments, bytes,
        coalesce(snapshot_at NOT BETWEEN now() - interval '1 day' AND now(), true),
        coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true),
-       schema.id, snapshot_schema IS DISTINCT FROM snapshot || '/' || schema.id
+       schema.id, snapshot_schema IS DISTINCT FROM snapshot || '/' || schema.id,
+       EXISTS (SELECT FROM journal_placement WHERE drives = '{}' AND last_number >= snapshot)
 FROM journal_state s, (SELECT md5(%(tables)s || max(id)) AS id FROM django_migrations) schema
 """
 # Its snapshot is still to come and will hold all that has ended by now.
 BEGIN = """
 INSERT INTO journal_state AS known (lineage, origin, number, xid)
-VALUES (%(lineage)s, journal_origin(), %(number)s, pg_snapshot_xmin(pg_current_snapshot()))
+VALUES (%(lineage)s, journal_origin(), %(number)s, change_horizon())
 ON CONFLICT (single) DO UPDATE SET
     lineage = excluded.lineage, origin = excluded.origin,
     number = greatest(known.number, excluded.number), xid = excluded.xid, id = 0, snapshot = NULL,
@@ -133,6 +134,8 @@ class State:
     # Identifies the journaled tables and applied migrations; a change calls for a new snapshot.
     schema: str
     schema_changed: bool
+    # The last listing found no copy of a file that a rebuild needs.
+    file_is_missing: bool
 
 
 def state(tend_s: float) -> State | None:
@@ -156,6 +159,7 @@ def state(tend_s: float) -> State | None:
         to_be_tended=row[12],
         schema=row[13],
         schema_changed=row[14],
+        file_is_missing=row[15],
     )
 
 

@@ -52,6 +52,8 @@ TABLES = (
     Table("second_factor", secret=("secret", "recovery_digests")),
     Table("audit", "audit"),
     Table("default_policy"),
+    Table("job_family", ignore=("last_slot", "changed")),
+    Table("job_pause", secret=("detail",)),
     Table("zone", "place"),
     Table("node", "place", ignore=("host", "state", "last_seen", "key_fingerprint")),
     Table(
@@ -105,7 +107,7 @@ EXEMPT = {
     "replication_transfer": "A rebuilt store compares its destinations.",
     "job": "Rebuild and the scheduled jobs queue outstanding work again.",
     "job_done": "History only.",
-    "job_family": "A rebuilt store runs every job type unpaused, at its default rate.",
+    "journal_placement": "The journal job lists the drives again.",
     "journal_state": "A rebuilt database starts a new lineage.",
     "listing_position": "Without a row, a listing falls back on the time in the marker's id.",
     "quota_bound": "A cache; the next write counts again.",

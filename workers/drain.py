@@ -9,7 +9,8 @@ from core.errors import (
     StoreError,
 )
 from core.wording import counted
-from jobs.catalogue import DRAIN
+from jobs.catalogue import DRAIN, JOURNAL
+from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
 from journal import files as journal_files
 from storage_nodes.cluster.balance import Planner
@@ -20,6 +21,8 @@ from storage_nodes.maintenance.layouts import AT_REST
 from storage_nodes.models import Drive
 from storage_nodes.stores.base import ShardStore
 from workers.context import Context
+from workers.journal import TEND
+from workers.journal_copies import Spreader
 from workers.moves import move_shard
 from workers.pacing import RateLimit
 from workers.registry import handles
@@ -71,23 +74,17 @@ def _move_journal(drive: int, leaving: set[int], first: int, here: Storage) -> I
     stores = here.stores
     names = [name for name in run(_journal_names(stores[drive])) if name.number >= first]
     holders = run(journal_files.listed(stores)) if names else {}
-    wanted = journal_files.drives_for(here.for_journal(), here.cluster)
+    spreader = Spreader(here, leaving)
     # Drives of a node that is down count, so that an outage does not lower the number of copies.
     staying = [one for one in here.drives.values() if one.id in stores and one.weight > 0]
     copies = min(journal_files.COPIES.width, len({one.id for one in staying} - leaving))
     for name in names:
-        held = holders.get(name, {drive})
-        run(journal_files.mend(stores, name, held, wanted, leaving))
-        added = {one for one in set(wanted) - held if _holds(stores[one], name)}
-        if len((held | added) - leaving) < max(1, copies):
+        held = run(spreader.spread(name, holders.get(name, {drive})))
+        if len(held - leaving) < max(1, copies) or not spreader.is_spread(name.kind, held):
             raise NotYet(f"too few drives took the journal file {name}", after_s=RETRY_S)
         run(journal_files.trash(stores, name, [drive]))
         yield name.number
-
-
-def _holds(store: ShardStore, name: JournalName) -> bool:
-    found = run(store.stat(name))
-    return found is not None and not found.trashed
+    enqueue(JOURNAL, TEND)
 
 
 async def _journal_names(store: ShardStore) -> list[JournalName]:

@@ -14,7 +14,7 @@ from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
 from replication import links
-from storage_nodes.cluster import survey
+from storage_nodes.cluster import exposure, survey
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
@@ -99,6 +99,9 @@ def measure() -> None:
     _publish_survey()
     lag_s = statements.rows(ENCODE_LAG)[0][0]
     metrics.encode_lag.set(0.0 if lag_s is None else float(lag_s))
+    metrics.journal_tolerance.values = {
+        (name,): -1 if spare is None else spare for name, spare in exposure.of_journal().items()
+    }
     metrics.journal_lag.set(feed_status.journal_lag_s())
     blocker, consumers = feed_status.blocker(), feed_status.consumers()
     metrics.feed_blocked.set(blocker.blocked_s if blocker else 0.0)

@@ -10,18 +10,23 @@ what is committed while it is written goes as well into the next round's, two se
 
 A snapshot (subject `snapshot`) is owed when the files since the last one have grown. A history
 begins with one: until it is complete there is nothing its changes could follow.
+
+Once a minute a round also tends the files. The subject `tend` does that at once: it is queued when
+drives come, and whenever the files are spread less widely than they could be.
 """
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Generator, Iterator
+from collections.abc import Callable, Coroutine, Generator, Iterator
 from concurrent.futures import wait
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, TypeVar
 
 from core import clock
 from core.errors import QuorumNotMet
 from core.failpoints import declare
+from jobs import journal_placement
 from jobs.catalogue import JOURNAL
 from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
@@ -33,12 +38,14 @@ from journal.format import Encoder, JournalHeader, Place
 from storage_nodes.formats.shard_name import JournalName, Kind
 from workers import stopping
 from workers.context import Context
+from workers.journal_copies import Spreader, placements
 from workers.registry import handles
 from workers.storage import Storage, run, start, storage
 
 Result = TypeVar("Result")
 
 SNAPSHOT = "snapshot"
+TEND = "tend"
 # Changes of one file, and their bytes, of which a worker holds three times as many. What is more
 # goes into the next.
 MOST_CHANGES = 20_000
@@ -47,6 +54,8 @@ MOST_BYTES = 20 << 20
 LEAST_BYTES = 16 << 20
 MOST_SEGMENTS = 10_000
 TEND_EVERY_S = 60.0
+# While files could be spread more widely.
+TEND_AGAIN_S = 5.0
 # How long new changes wait at most while a round tends.
 COPY_EVERY_S = 2.0
 # For operators to look at. Lagging consumers of the change feed extend it.
@@ -65,32 +74,61 @@ COMPLETE = declare(
 )
 
 
+@dataclass(frozen=True)
+class Batch:
+    """The next changes, encoded as one file."""
+
+    name: JournalName
+    content: bytes
+    count: int
+    reached: Place
+
+
 @handles(JOURNAL)
 def journal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Copy what is new; or take a snapshot."""
     here = storage()
-    known = _lineage(here)
+    known = lineage(here)
     if subject == SNAPSHOT:
         if known.snapshot is None or _snapshot_is_due(known):
             try:
-                yield from _snapshot(known, here, context)
+                done = take_snapshot(known, here, lambda: _check_not_stopping(context))
             except QuorumNotMet as why:
                 raise NotYet(why.message, after_s=SNAPSHOT_AGAIN_S) from why
+            yield Step(done=done)
         return
     if known.snapshot is None:
         enqueue(JOURNAL, SNAPSHOT)
         return
     done = yield from _copy_all(here, cursor or 0)
-    known = _lineage(here)
+    known = lineage(here)
     if _snapshot_is_due(known):
         # One that failed is owed by every round; the first of them says when.
         again = clock.now() + timedelta(seconds=SNAPSHOT_AGAIN_S)
         enqueue(JOURNAL, SNAPSHOT, run_at=again)
-    if known.to_be_tended:
+    if known.to_be_tended or subject == TEND:
         yield from _tend(known, here, done)
+    if not _is_spread(here):
+        if subject == TEND:
+            raise NotYet("some drives took no copies of the journal", after_s=TEND_AGAIN_S)
+        enqueue(JOURNAL, TEND, run_at=clock.now() + timedelta(seconds=TEND_AGAIN_S))
 
 
-def _lineage(here: Storage) -> rows.State:
+def _is_spread(here: Storage) -> bool:
+    """Whether the recorded copies are as far apart as they can be. A missing file cannot be."""
+    needed, spreader = journal_placement.needed(), Spreader(here)
+    if needed is None:
+        return False
+    return all(spreader.is_spread(kind, drives) for kind, drives in needed if drives)
+
+
+def _check_not_stopping(context: Context) -> None:
+    context.check()
+    if stopping.is_requested():
+        raise NotYet("the worker is stopping", after_s=AGAIN_AFTER_S)
+
+
+def lineage(here: Storage) -> rows.State:
     """How far the journal is; a new lineage where the database is not the one that wrote the last.
 
     Numbers go on above whatever lies on the drives.
@@ -109,16 +147,30 @@ def _lineage(here: Storage) -> rows.State:
 
 def _copy_all(here: Storage, done: int) -> Generator[Step, None, int]:
     """What is new into files, up to the first that is not full; how many changes in all."""
-    while file := _copy(_lineage(here), here):
+    while file := copy_next(lineage(here), here):
         done += file.count
         yield Step(done=done, cursor=done)
-        if file.count < MOST_CHANGES and file.length < MOST_BYTES:
+        if file.count < MOST_CHANGES and len(file.content) < MOST_BYTES:
             break
     return done
 
 
-def _copy(known: rows.State, here: Storage) -> Encoder | None:
+def copy_next(known: rows.State, here: Storage) -> Batch | None:
     """The next changes into one file; None when there are none."""
+    batch = encode_next(known, here)
+    if batch is None:
+        return None
+    drives = _drives_now(here, "jrn")
+    held = run(journal_files.write(here.stores, drives, batch.name, [batch.content], here.avoided))
+    PUBLISHED.hit()
+    journal_placement.add("jrn", held, batch.name.number)
+    # Somebody else may have been faster: what we wrote are duplicates then.
+    rows.advance(known, batch.reached, len(batch.content))
+    return batch
+
+
+def encode_next(known: rows.State, here: Storage) -> Batch | None:
+    """The file that follows `known`, not yet written; None when there are no new changes."""
     found = rows.changes(known.reached, MOST_CHANGES, MOST_BYTES)
     if not found:
         return None
@@ -135,16 +187,14 @@ def _copy(known: rows.State, here: Storage) -> Encoder | None:
     pieces += [encoder.entry(xid, row, payload.encode()) for xid, row, payload in found]
     pieces.append(encoder.foot())
     name = JournalName(header.number, new_attempt(), "jrn")
-    drives, content = _drives_now(here, "jrn"), [b"".join(pieces)]
-    run(journal_files.write(here.stores, drives, name, content, here.avoided.add))
-    PUBLISHED.hit()
-    # Somebody else may have been faster: what we wrote are duplicates then.
-    rows.advance(known, Place(found[-1][0], found[-1][1]), encoder.length)
-    return encoder
+    return Batch(name, b"".join(pieces), encoder.count, Place(found[-1][0], found[-1][1]))
 
 
-def _snapshot(known: rows.State, here: Storage, context: Context) -> Iterator[Step]:
-    """All rows as of now, as one file; changes go on being copied meanwhile."""
+def take_snapshot(known: rows.State, here: Storage, check: Callable[[], None]) -> int:
+    """All rows as of now, as one file; changes go on being copied meanwhile. Returns their number.
+
+    `check` is called now and then, and may raise to abandon the snapshot.
+    """
     drives = _drives_now(here, "snap")
     after = rows.take_number(known)
     if after is None:
@@ -158,7 +208,7 @@ def _snapshot(known: rows.State, here: Storage, context: Context) -> Iterator[St
     writing: Writing | None = None
     try:
         name = JournalName(number, new_attempt(), "snap")
-        writing = run(Writing.begin(here.stores, drives, name, here.avoided.add))
+        writing = run(Writing.begin(here.stores, drives, name, here.avoided))
         first = f'{{"kind":"snapshot","body":{source.about}}}'.encode()
         pieces, held = [encoder.head(), encoder.entry(0, 0, first)], 0
         for batch in source.rows():
@@ -171,24 +221,23 @@ def _snapshot(known: rows.State, here: Storage, context: Context) -> Iterator[St
                 run(writing.append([b"".join(pieces)]))
                 pieces, held = [], 0
                 # One unit, however long it takes: only the session that began it sees its moment.
-                context.check()
-                if stopping.is_requested():
-                    raise NotYet("the worker is stopping", after_s=AGAIN_AFTER_S)
+                check()
         run(writing.append([b"".join([*pieces, encoder.foot()])]))
-        context.check()
-        run(writing.publish())
+        check()
+        holders = run(writing.publish())
         writing = None
     finally:
         source.close()
         if writing is not None:
             run(writing.abandon())
     COMPLETE.hit()
+    journal_placement.add("snap", holders, number)
     rows.finish_snapshot(known, number, encoder.length)
-    yield Step(done=done)
+    return done
 
 
 def _snapshot_is_due(known: rows.State) -> bool:
-    if known.schema_changed:
+    if known.schema_changed or known.file_is_missing:
         return True
     if not known.segments:
         return False
@@ -220,12 +269,13 @@ def _tend(known: rows.State, here: Storage, done: int) -> Iterator[Step]:
 
 
 def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
-    """Drop old changes, trash what the second newest snapshot made needless, copy what has lost
-    copies.
+    """Drop old changes, trash what the second newest snapshot made needless, spread the other
+    files, and record where they are.
     """
+    mark = journal_placement.mark()
     found = yield from _beside(journal_files.listed(here.stores))
     newest = max((name.number for name in found), default=0)
-    if newest > known.number + 1 and newest > _lineage(here).number + 1:
+    if newest > known.number + 1 and newest > lineage(here).number + 1:
         # Files this database never wrote: it is an earlier one, put back. Its changes are others.
         rows.begin_lineage(known, newest)
         return
@@ -234,14 +284,21 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
         yield
     while rows.drop_strays(KEEP_DAYS):
         yield
-    for name, held in sorted(found.items()):
+    spreader = Spreader(here)
+    # The newest snapshot and what follows it come first: a rebuild needs nothing else.
+    for name in sorted(found, key=lambda name: (name.number < (known.snapshot or 0), name)):
+        held = found[name]
         if known.previous_snapshot is not None and name.number < known.previous_snapshot:
             yield from _beside(journal_files.trash(here.stores, name, held))
-        elif len(held) < COPIES.width and set(wanted := _drives(here, name.kind)) - held:
-            yield from _beside(journal_files.mend(here.stores, name, held, wanted))
+        elif not spreader.is_spread(name.kind, held):
+            found[name] = yield from _beside(spreader.spread(name, held))
         else:
             continue
         yield
+    recorded = placements(known, found)
+    journal_placement.replace(mark, recorded)
+    if not all(one.drives for one in recorded):
+        enqueue(JOURNAL, SNAPSHOT)
     rows.tended()
 
 

@@ -6,6 +6,7 @@ Messages may come twice, late or never; the dispatcher's sweep sends again what 
 
 from __future__ import annotations
 
+import importlib
 import json
 import logging
 import threading
@@ -105,3 +106,4 @@ def load_handlers(**_: Any) -> None:
     """
     for name in FAMILIES:
         handler_of(name)
+    importlib.import_module("workers.journal_flush")  # it connects to the worker's signals

@@ -165,6 +165,20 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Stored data no longer survives the loss of one of its {{ $labels.domain }}."}
 
+      - alert: ObjstoreJournalAtRisk
+        expr: |
+          min(objstore_journal_tolerance) < 0
+            or (max(objstore_journal_tolerance{domain="nodes"}) == 0 and max(objstore_nodes{state="up"}) > 1)
+        for: 15m
+        labels: {severity: critical}
+        annotations: {summary: "The database could not be rebuilt from the drives, now or after the loss of one node."}
+
+      - alert: ObjstoreDataOnOneNode
+        expr: max(objstore_stored_tolerance{domain="nodes"}) == 0 and max(objstore_nodes{state="up"}) > 1 unless max(objstore_nodes{state="down"}) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations: {summary: "The cluster has several nodes, but some data would not survive the loss of one."}
+
       - alert: ObjstoreAccessLogsLost
         expr: sum(increase(objstore_access_log_records_total{result!="delivered"}[15m])) > 0
         labels: {severity: warning}

@@ -19,7 +19,7 @@ from core.config import config
 from core.db import conninfo
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
-from journal.rebuild import directories, history, tables
+from journal.rebuild import directories, history, pauses, tables
 from journal.rebuild.keys import keep_cluster
 from journal.rebuild.remote import RemoteHost
 from journal.rebuild.report import Report
@@ -94,6 +94,7 @@ def _fill(
     connection.execute("SET LOCAL temp_buffers = '64MB'")
     tables.refuse_unless_empty(connection)
     tables.fill(connection, told, report)
+    pauses.restore(connection, report)
     directories.survey(found)
     reconciler = Reconciler(connection, found, report)
     reconciler.run(datetime.fromisoformat(str(told.about["at"])))

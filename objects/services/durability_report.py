@@ -76,7 +76,7 @@ def what_if(
     first = f"{_AFFECTED} SELECT * FROM affected ORDER BY name, key, id LIMIT {EXAMPLES}"
     examples = statements.rows(first, nodes=topology.nodes) if buckets else []
     return {
-        **exposure.summary(topology=topology),
+        **exposure.of_store(topology),
         "without_drives": without,
         "unreadable": [
             {"bucket": name, "versions": count, "size_bytes": size} for name, count, size in buckets

@@ -22,7 +22,7 @@ from kms.models import KmsKey
 from objstore_site.processes import safety
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Drive, Node
-from storage_nodes.node import keyfile
+from storage_nodes.node import keyfile, system_disk
 from storage_nodes.node.host import this_host
 from storage_nodes.stores.http import HttpNode
 from tenants.keyring import keyring
@@ -165,6 +165,14 @@ def _file_systems(config: Config) -> Iterator[Finding]:
         path = Path(os.path.realpath(drive.path))
         mount = next((one for one in (path, *path.parents) if one in kinds), Path("/"))
         counts[mount] = counts.get(mount, 0) + 1
+        # A trial store keeps its drives in its home, on purpose.
+        is_trial = path.is_relative_to(config.home.resolve() / "drives")
+        if not is_trial and path.is_dir() and system_disk.holds(path):
+            yield Finding(
+                f"Drive {drive.pk} at {drive.path} is on the system disk.",
+                f"{system_disk.REMEDY} To move it, add the right disk and drain this drive.",
+                "warning",
+            )
     for mount, count in counts.items():
         if (kind := kinds.get(mount, "unknown")) not in _LOCAL_FILE_SYSTEMS:
             yield Finding(

@@ -56,6 +56,11 @@ class Plan:
             command += ["--drives", *map(str, drives)]
         return Child("prepare", command, self.fork_server, self._home.logs / "prepare.log", DOORS)
 
+    def flushing(self) -> Child:
+        """Copies the last changes to the journal, once nothing on this host writes any more."""
+        command = ["objstore_site.manage", "flush_journal"]
+        return Child("journal", command, self.fork_server, self._home.logs / "flush.log", WORK)
+
     def nodes(self) -> list[Child]:
         """The storage nodes; they need nothing else to run."""
         return [

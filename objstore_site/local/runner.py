@@ -26,7 +26,7 @@ from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives, validate_drives
 from objstore_site.local.home import Home
-from objstore_site.local.plan import Plan
+from objstore_site.local.plan import NODES, Plan
 from objstore_site.local.ports import refuse_taken_ports
 from objstore_site.local.servers import LocalServers
 from objstore_site.local.terminal import Terminal
@@ -34,6 +34,7 @@ from objstore_site.processes import safety
 from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import forget_servers, write_servers
+from storage_nodes.node import system_disk
 
 READY_WITHIN_S = 180.0
 # A process that dies this often before the store is ready will not get better by itself.
@@ -61,6 +62,7 @@ class Runner:
         self._stops = 0
         self._interruptible = False
         self._wakeup = -1
+        self._took_requests = False
 
     def run(self) -> None:
         """Start everything and stay until told to stop."""
@@ -83,6 +85,7 @@ class Runner:
     def _start(self) -> None:
         terminal, home = self.terminal, self.home
         terminal.say(f"Starting the store in {home.path}")
+        self._warn_of_unlikely_drives()
         self.servers = LocalServers.of(self.config, home)
         if self.servers.lack_programs():
             terminal.step("servers", "fetching PostgreSQL and Redis from conda-forge")
@@ -107,6 +110,7 @@ class Runner:
         if nodes_wait:
             self._launch(nodes)
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
+        self._took_requests = True
         self._launch(plan.doors())
         self._wait_until_ready()
         terminal.step("gateway", "ready")
@@ -126,6 +130,13 @@ class Runner:
         )
         if not paths and (shortage := home.lacks_room(self.config.nodes)):
             terminal.say(shortage)
+
+    def _warn_of_unlikely_drives(self) -> None:
+        """Before anything is formatted. A known drive that is missing is not created again."""
+        known = remembered_drives(self.home.path)
+        for path in self.drives or known:
+            if (path not in known or path.is_dir()) and (warning := system_disk.warning(path)):
+                self.terminal.say(warning)
 
     def _end_orphans(self) -> None:
         ended = marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
@@ -202,11 +213,13 @@ class Runner:
             return []
 
     def _stop(self) -> None:
-        """Doors, then work, then nodes, then the servers; a second Ctrl-C kills."""
+        """Doors, then work, the journal, nodes and the servers; a second Ctrl-C kills."""
         if self.children:
             self.terminal.say("Stopping.")
         for order in sorted({child.stop_order for child in self.children}):
             group = [child for child in self.children if child.stop_order == order]
+            if order == NODES and self._took_requests and self._stops <= 1:
+                self._flush_journal()
             for child in group:
                 child.ask_to_stop()
             self._finish(group)
@@ -219,6 +232,15 @@ class Runner:
         marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
         if self.children:
             self.terminal.say("Stopped. The next start continues with the same data.")
+
+    def _flush_journal(self) -> None:
+        assert self.plan is not None
+        flushing = self.plan.flushing()
+        flushing.start()
+        process = flushing.process
+        self._finish([flushing])
+        if process is not None and process.poll() != 0:
+            self.terminal.step("journal", f"may lack the last changes: {flushing.last_words()}")
 
     def _finish(self, group: list[Child]) -> None:
         deadline = monotonic() + STOP_WITHIN_S

@@ -38,6 +38,13 @@ class RedundancySerializer(Shape):
     levels = RedundancyLevelSerializer(many=True)
 
 
+class ClusterRedundancySerializer(RedundancySerializer):
+    journal = ToleranceSerializer(
+        help_text="Losses after which the database can be rebuilt; -1 if it cannot be, null"
+        " before the first snapshot. It limits `tolerance`."
+    )
+
+
 class ShardSerializer(Shape):
     index = serializers.IntegerField()
     role = serializers.CharField(help_text="`data`, `parity` or `copy`.")
@@ -63,7 +70,7 @@ class ObjectShardsSerializer(RedundancySerializer):
     next_after = serializers.UUIDField(allow_null=True)
 
 
-class WhatIfSerializer(RedundancySerializer):
+class WhatIfSerializer(ClusterRedundancySerializer):
     without_drives = serializers.ListField(child=serializers.IntegerField())
     unreadable = serializers.ListField(
         child=serializers.DictField(), help_text="`bucket`, `versions` and `size_bytes`."
@@ -124,10 +131,10 @@ class BucketRedundancyView(DataView):
 
 @route("cluster/redundancy")
 class ClusterRedundancyView(ApiView):
-    @extend_schema(responses=RedundancySerializer)
+    @extend_schema(responses=ClusterRedundancySerializer)
     def get(self, request: Request) -> Response:
-        """The stored bytes at each level of redundancy."""
-        return Response(exposure.summary())
+        """The stored bytes at each level of redundancy, and the journal's tolerance."""
+        return Response(exposure.of_store())
 
 
 @route("cluster/what-if")

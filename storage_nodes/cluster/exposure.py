@@ -1,4 +1,4 @@
-"""How many drives, nodes and zones stored data can still lose, from where its shards are."""
+"""How many drives, nodes and zones stored data and the journal can still lose."""
 
 from collections import Counter
 from collections.abc import Collection, Sequence
@@ -10,9 +10,10 @@ from core.errors import (
     InvalidArgument,
 )
 from django_common import statements
+from jobs import journal_placement
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.tolerance import losses_survived
-from storage_nodes.maintenance.layouts import AT_REST, NEEDED
+from storage_nodes.maintenance.layouts import HOLDS_DATA, NEEDED
 from storage_nodes.models import Drive, Node, Zone
 
 DOMAINS = ("drives", "nodes", "zones")
@@ -30,7 +31,8 @@ UNREADABLE = f"""
 SELECT id FROM segment
  WHERE state IN ('open', 'sealed', 'stored') AND cardinality({_READABLE}) < {NEEDED}
 """
-_ALL = f"SELECT id, size FROM segment WHERE {AT_REST}"
+_ALL = f"SELECT id, size FROM segment WHERE {HOLDS_DATA}"
+_OPEN_PACKS = "SELECT id, size FROM segment WHERE state = 'open' AND storage_policy = %(policy)s"
 
 
 class Topology:
@@ -52,6 +54,44 @@ class Topology:
             return -1, -1, -1
         zones = [self.zones[node] for node in nodes]
         return spare, losses_survived(Counter(nodes), spare), losses_survived(Counter(zones), spare)
+
+    def tolerance_of_copies(self, drives: Collection[int]) -> tuple[int, ...]:
+        """The same for whole copies on these drives."""
+        nodes = [self.nodes[drive - 1] for drive in drives if drive <= len(self.nodes)]
+        return self.tolerance([node for node in nodes if node], 1)
+
+
+def of_journal(topology: Topology | None = None) -> dict[str, int | None]:
+    """The losses after which the database can still be rebuilt from the drives.
+
+    -1 if it cannot be rebuilt now, and None while no snapshot is recorded.
+    """
+    needed = journal_placement.needed()
+    if needed is None:
+        return dict.fromkeys(DOMAINS)
+    topology = topology or Topology()
+    tolerances = [topology.tolerance_of_copies(one.drives) for one in needed]
+    return dict(zip(DOMAINS, map(min, zip(*tolerances, strict=True)), strict=True))
+
+
+def of_store(topology: Topology | None = None) -> dict[str, Any]:
+    """`summary` of all data, its tolerance limited by that of the journal, which it includes.
+
+    Only shards make it negative: objects stay readable without the journal.
+    """
+    topology = topology or Topology()
+    data, journal = summary(topology=topology), of_journal(topology)
+    tolerance = {
+        name: None if spare is None else min(spare, max(0, journal[name] or 0))
+        for name, spare in data["tolerance"].items()
+    }
+    return data | {"tolerance": tolerance, "journal": journal}
+
+
+def of_open_packs(policy_name: str) -> dict[str, int | None]:
+    """What the packs that take this policy's small writes survive; None if none is open."""
+    tolerance: dict[str, int | None] = summary(_OPEN_PACKS, policy=policy_name)["tolerance"]
+    return tolerance
 
 
 def summary(

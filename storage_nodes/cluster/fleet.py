@@ -46,6 +46,11 @@ class Avoided:
         self._until[drive_id] = clock.monotonic() + self._for_s
         self._why[drive_id] = why
 
+    def add_briefly(self, drive_id: int) -> None:
+        """For a failure that costs no time to try again, such as a refused connection."""
+        self._until[drive_id] = clock.monotonic() + min(self._for_s, AVOID_S)
+        self._why[drive_id] = ""
+
     def full(self) -> set[int]:
         """The drives that failed for lack of space."""
         now = clock.monotonic()

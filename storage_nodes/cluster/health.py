@@ -55,13 +55,15 @@ _DOWN = "UPDATE node SET state = 'down' WHERE id = %s AND state <> 'down' RETURN
 _GONE = "SELECT drives_gone(%s, %s)"
 _OWE = "SELECT owe_repairs(%s, %s)"
 _LOST = "SELECT id FROM drive WHERE state IN ('gone', 'removed')"
+# A node counts as up from its registration on, so its first answer is a change as well.
 _TOPOLOGY = """
-    SELECT d.id, d.weight, d.group_name, n.id, n.zone_id
+    SELECT d.id, d.weight, d.group_name, n.id, n.zone_id, n.last_seen IS NULL
       FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state = 'active' AND n.state = 'up'
 """
 _REBALANCE = """
     SELECT owe('rebalance', '', 0, NULL, '{"full": true}') WHERE EXISTS (SELECT FROM segment)
 """
+_TEND_JOURNAL = "SELECT owe('journal', 'tend') WHERE EXISTS (SELECT FROM journal_state)"
 _LEAST = UUID(int=0)
 
 
@@ -116,6 +118,7 @@ class Health:
         topology = set(await self._lanes.fetch(MISC, _TOPOLOGY))
         if topology - self._topology:
             await self._lanes.fetch(MISC, _REBALANCE, writes=True)
+            await self._lanes.fetch(MISC, _TEND_JOURNAL, writes=True)
         self._topology = topology
 
     async def close(self) -> None:

@@ -1,7 +1,7 @@
 """How many more drives may be lost by what is stored now.
 
-Here: counting the shards of segments at rest that can be read. Not here: what data written next
-would survive (`tolerance`), segments that are still written to.
+Here: counting the readable shards of segments at rest and of open packs. Not here: what data
+written next would survive (`tolerance`), uploads that are not committed.
 """
 
 from __future__ import annotations
@@ -36,7 +36,8 @@ _COUNT = """
                           WHERE b.state <> 'moving'
                             AND at.drives[b.index + 1] <> ALL (%(away)s::integer[])
                           GROUP BY b.segment_id) noticed ON noticed.segment_id = s.id
-             WHERE s.state IN ('sealed', 'stored')
+             WHERE (s.state IN ('sealed', 'stored') OR s.state = 'open'
+                    AND EXISTS (SELECT FROM extent WHERE segment_id = s.id))
                AND (%(on)s::integer IS NULL OR s.drives @> ARRAY[%(on)s::integer])
             OFFSET 0) one
 """
@@ -44,7 +45,7 @@ _COUNT = """
 
 @dataclass(frozen=True, kw_only=True)
 class Redundancy:
-    """Of segments at rest."""
+    """Of segments at rest and open packs."""
 
     degraded: int  # have fewer shards than due that can be read now
     out_of_reach: int  # of these, have shards on nodes that are down

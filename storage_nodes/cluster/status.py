@@ -8,7 +8,6 @@ from collections.abc import Iterable
 from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
-from uuid import UUID
 
 from django.db import connection
 
@@ -17,7 +16,7 @@ from core.config import config
 from core.db.standbys import STANDBYS, Standbys
 from django_common import statements
 from jobs import feed_status
-from storage_nodes.cluster import default_policy, survey
+from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.placement import in_group
@@ -45,9 +44,12 @@ def status() -> dict[str, Any]:
     default = policy(judged[0].policy)
     standbys = Standbys(*statements.rows(STANDBYS)[0])
     drives = list(Drive.objects.select_related("node__zone").order_by("node__name", "path"))
+    measured = survey.measure()
+    promise = _promise(judged[0], standbys.confirmed)
+    promise = _limited_by_open_packs(promise, tolerance(usable, default.staged()))
     return {
         "cluster": str(load(config().nodes.key_file).cluster),
-        "tolerance": _promise(judged[0], standbys.confirmed),
+        "tolerance": _limited_by_journal(promise, measured["stored"]["journal"]),
         "policies": [asdict(one) for one in judged],
         "metadata": {
             "synchronous_standbys": standbys.confirmed,
@@ -59,7 +61,7 @@ def status() -> dict[str, Any]:
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),
         "segments": _segments(),
-        **survey.measure(),
+        **measured,
         "observed": _observed(),
         "groups": _groups(views, default),
         "zones": _zones(drives, views),
@@ -99,6 +101,30 @@ def _promise(judged: Tolerance, standbys: int) -> dict[str, Any]:
         "until_coded": judged.until_coded,
         "reason": judged.reason,
     }
+
+
+def _limited_by_open_packs(promise: dict[str, Any], fresh: Tolerance) -> dict[str, Any]:
+    """Small writes go to packs that may have been placed before the cluster grew."""
+    packs = exposure.of_open_packs(promise["policy"])
+    lower = {
+        name: max(0, spare)
+        for name in ("nodes", "zones")
+        if (spare := packs[name]) is not None and spare < min(promise[name], getattr(fresh, name))
+    }
+    reason = "Small objects still go to a pack that spans too few nodes; it is sealed in seconds."
+    return promise | lower | {"reason": reason} if lower else promise
+
+
+def _limited_by_journal(promise: dict[str, Any], journal: dict[str, int | None]) -> dict[str, Any]:
+    """The database may be lost with a host, and then data is only as safe as the journal."""
+    spares = {name: max(0, spare or 0) for name, spare in journal.items()}
+    lower = {name: spare for name, spare in spares.items() if spare < promise[name]}
+    reason = (
+        "The journal has no snapshot yet; see `objstore jobs list --family journal`."
+        if journal["drives"] is None
+        else "The journal's copies survive fewer losses than the shards."
+    )
+    return promise | lower | {"reason": f"{promise['reason']} {reason}"} if lower else promise
 
 
 def _policies(views: list[DriveView]) -> list[str]:
@@ -176,14 +202,3 @@ def _observed() -> dict[str, Any]:
     latest = max((node.last_seen for node in Node.objects.all() if node.last_seen), default=None)
     fresh = latest is not None and clock.now() - latest < timedelta(seconds=_STALE_AFTER_S)
     return {"last_seen": latest, "fresh": fresh}
-
-
-def drive_by(text: str) -> Drive | None:
-    """The drive an operator means: its number, identity or path."""
-    drives = Drive.objects.select_related("node__zone")
-    if text.isdecimal() and len(text) < 10:
-        return drives.filter(pk=int(text)).first()
-    try:
-        return drives.filter(uuid=UUID(text)).first()
-    except ValueError:
-        return drives.filter(path=text).exclude(state=Drive.State.REMOVED).first()

@@ -15,6 +15,7 @@ def status_page(found: dict[str, Any]) -> str:
         "",
         *([_FULL] if found["full"] else []),
         *_stored(found["segments"], found["stored"]["tolerance"]),
+        journal_line(found["stored"]["journal"]),
         *_promise(found),
         *_contents(found),
         *_feed(found["feed"]),
@@ -44,11 +45,24 @@ def _stored(segments: dict[str, Any], tolerance: dict[str, Any]) -> list[str]:
         return [f"{counted(unreadable, 'segment')} cannot be read now: too many drives are down."]
     if spare is None:
         return []
-    nodes, zones = (max(0, tolerance[name] or 0) for name in ("nodes", "zones"))
+    drives, nodes, zones = (max(0, tolerance[name] or 0) for name in ("drives", "nodes", "zones"))
     return [
-        f"Existing data survives the loss of {counted(spare, 'more drive')},"
+        f"Existing data survives the loss of {counted(min(spare, drives), 'more drive')},"
         f" {counted(nodes, 'node')} or {counted(zones, 'zone')}."
     ]
+
+
+def journal_line(journal: dict[str, Any]) -> str:
+    """After which losses the database can be rebuilt."""
+    if journal["drives"] is None:
+        return "The database cannot be rebuilt from the drives yet: the journal has no snapshot."
+    if journal["drives"] < 0:
+        return "The database cannot be rebuilt from the drives: a journal file has no copy left."
+    return (
+        f"The database can be rebuilt from the journal after the loss of"
+        f" {counted(journal['drives'], 'more drive')}, {counted(journal['nodes'], 'node')} or"
+        f" {counted(journal['zones'], 'zone')}."
+    )
 
 
 def space_line(space: dict[str, Any]) -> str:
@@ -82,7 +96,7 @@ def _policies(found: dict[str, Any]) -> list[dict[str, Any]]:
     """A line each; a reason only where it is another than the one already given."""
     told = found["tolerance"]["reason"]
     return [
-        {**_without(one, "needed"), "reason": "" if one["reason"] == told else one["reason"]}
+        {**_without(one, "needed"), "reason": "" if one["reason"] in told else one["reason"]}
         for one in found["policies"]
     ]
 

@@ -11,7 +11,7 @@ from storage_nodes.maintenance import checks
 
 def measure() -> dict[str, Any]:
     """Redundancy of stored data, space and scrub coverage."""
-    return {"stored": exposure.summary(), "space": space.usage(), "scrub": checks.coverage()}
+    return {"stored": exposure.of_store(), "space": space.usage(), "scrub": checks.coverage()}
 
 
 def latest() -> dict[str, Any] | None:

@@ -55,6 +55,9 @@ class SegmentRow:
 # SQL over `segment`: those that can be verified and moved, and `needed` of their present layout.
 AT_REST = "state IN ('sealed', 'stored')"
 NEEDED = "CASE WHEN layout = 'coded' THEN split_part(storage_policy, '-', 2)::integer ELSE 1 END"
+# Those at rest, and open packs that hold acknowledged data.
+HOLDS_DATA = f"""({AT_REST}
+    OR state = 'open' AND EXISTS (SELECT FROM extent WHERE segment_id = segment.id))"""
 
 _COLUMNS = (
     "id, storage_policy, layout, state, epoch, size, drives, cell_size, confirmed, sealed_at,"

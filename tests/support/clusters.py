@@ -3,6 +3,8 @@
 from pathlib import Path
 from uuid import UUID
 
+from django_common import statements
+from jobs import journal_placement
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive
 from storage_nodes.segment_models import Segment
@@ -33,3 +35,13 @@ def store_coded(*placed: list[int]) -> None:
             drives=drives,
             cell_size=4096,
         )
+
+
+def record_journal(drives: list[Drive]) -> None:
+    """As if the journal had a snapshot on these drives."""
+    statements.changed("DELETE FROM journal_state; DELETE FROM journal_placement")
+    statements.changed(
+        "INSERT INTO journal_state (lineage, origin, number, snapshot)"
+        " VALUES (gen_random_uuid(), journal_origin(), 1, 1)"
+    )
+    journal_placement.add("snap", [drive.pk for drive in drives], 1)

@@ -72,6 +72,11 @@ class Run:
         self.postgres.start()
         self.redis.start()
         self._started = True
+        # Workers share the server, so any of them may hold its oldest transaction at any moment.
+        # With one open throughout, a test that depends on the server-wide xmin always fails.
+        self._old_transaction = psycopg.connect(self.postgres.url("postgres"))
+        self._old_transaction.execute("SET idle_in_transaction_session_timeout = 0")
+        self._old_transaction.execute("SELECT pg_current_xact_id()")
 
     def stop_servers(self) -> None:
         """Stop both and remove the run's directory."""

@@ -11,6 +11,7 @@ from objects.metadata.wire import version_id
 from objects.models import Version
 from objects.services import durability_report
 from storage_nodes.cluster import exposure
+from storage_nodes.cluster.status_text import journal_line
 
 
 class Command(NounCommand):
@@ -48,18 +49,31 @@ class Command(NounCommand):
         return report if options["json"] else _levels(report)
 
     def cluster(self, options: Options) -> Answer:
-        report = exposure.summary()
-        return report if options["json"] else _levels(report)
+        report = exposure.of_store()
+        return (
+            report if options["json"] else f"{journal_line(report['journal'])}\n\n{_levels(report)}"
+        )
 
     def what_if(self, options: Options) -> Answer:
         report = durability_report.what_if(options["drive"], options["node"], options["zone"])
         if options["json"]:
             return report
+        journal = _journal_afterwards(report["journal"]["drives"])
         if not report["unreadable"]:
-            return f"Every object would stay readable.\n\n{_levels(report)}"
+            return f"Every object would stay readable.\n{journal}\n\n{_levels(report)}"
         return (
-            f"Unreadable\n{table(report['unreadable'])}\n\nFor example\n{table(report['examples'])}"
+            f"{journal}\n\nUnreadable\n{table(report['unreadable'])}"
+            f"\n\nFor example\n{table(report['examples'])}"
         )
+
+
+def _journal_afterwards(spare_drives: int | None) -> str:
+    if spare_drives is None or spare_drives < 0:
+        return (
+            "The journal would be incomplete: if the database were lost too, no object could be"
+            " recovered."
+        )
+    return "The database could still be rebuilt from the journal."
 
 
 def _levels(report: dict[str, Any]) -> str:

@@ -12,7 +12,7 @@ from core.config import config
 from core.db.pools import Lanes
 from core.io import bridge
 from django_common.commands import number
-from storage_nodes.cluster import status as cluster
+from storage_nodes.cluster import drive_names
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.maintenance.verify import rows, text
 from storage_nodes.maintenance.verify.walk import Cluster, Wanted, verify
@@ -79,7 +79,7 @@ async def _open(lanes: Lanes) -> Inventory:
 def _drive(given: str | None) -> int | None:
     if given is None:
         return None
-    drive = cluster.drive_by(given)
+    drive = drive_names.find(given)
     if drive is None:
         raise CommandError(f"There is no drive {given}.")
     return int(drive.pk)

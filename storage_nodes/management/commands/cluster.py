@@ -14,7 +14,7 @@ from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, system_disk
 from storage_nodes.policy import DEFAULT_GROUP
 
 
@@ -75,6 +75,8 @@ class Command(NounCommand):
         state.mkdir(parents=True, exist_ok=True)
         for path in found.drives:
             added_drives.record(state, Path(path))
+            if warning := system_disk.warning(Path(path)):
+                self.stderr.write(warning)
         return {"node": found.node, "drives": found.drives, "missing": found.missing}
 
     def verify(self, options: Options) -> Answer:

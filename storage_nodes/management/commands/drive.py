@@ -1,18 +1,22 @@
 """`manage.py drive`: what an operator decides about a drive."""
 
 from collections.abc import Iterable
+from pathlib import Path
 
 from django.core.management.base import CommandError
 
 from django_common.commands import ACTOR, Answer, NounCommand, Options, number
 from jobs.progress_bar import wait_with_progress
-from storage_nodes.cluster import draining, expansion
+from storage_nodes.cluster import draining, drive_names, expansion
 from storage_nodes.cluster import drives as drive_service
 from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster.status_text import drive_row
 from storage_nodes.maintenance import checks
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
+from storage_nodes.node import system_disk
 from storage_nodes.policy import DEFAULT_GROUP
+
+_DRIVE_HELP = "number, identity, or path on this host"
 
 
 class Command(NounCommand):
@@ -28,22 +32,22 @@ class Command(NounCommand):
         undrain = self.verb("undrain", self.undrain, "Put a drive or a node back into service.")
         for verb in (drain, undrain):
             which = verb.add_mutually_exclusive_group(required=True)
-            which.add_argument("drive", nargs="?", help="number, identity or path")
+            which.add_argument("drive", nargs="?", help=_DRIVE_HELP)
             which.add_argument("--node", help="all drives of this node")
         scrub = self.verb("scrub", self.scrub, "Verify the segments that have a shard on a drive.")
-        scrub.add_argument("drive", help="number, identity or path")
+        scrub.add_argument("drive", help=_DRIVE_HELP)
         for verb in (drain, scrub):
             verb.add_argument("--wait", action="store_true", help="show progress until it is done")
         weight = self.verb("weight", self.weight, "Scale a drive's share of data; 0: nothing new.")
-        weight.add_argument("drive", help="number, identity or path")
+        weight.add_argument("drive", help=_DRIVE_HELP)
         weight.add_argument("weight", type=number(0, MOST_WEIGHT))
         group = self.verb("group", self.group, "Put a drive into another group.")
-        group.add_argument("drive", help="number, identity or path")
+        group.add_argument("drive", help=_DRIVE_HELP)
         group.add_argument("group")
         clear = self.verb("clear-fence", self.clear_fence, "Let a fenced drive be written again.")
-        clear.add_argument("drive", help="number, identity or path")
+        clear.add_argument("drive", help=_DRIVE_HELP)
         remove = self.verb("remove", self.remove, "Permanently remove a drained or gone drive.")
-        remove.add_argument("drive", help="number, identity or path")
+        remove.add_argument("drive", help=_DRIVE_HELP)
         remove.add_argument(
             "--force",
             action="store_true",
@@ -59,6 +63,8 @@ class Command(NounCommand):
         drive = expansion.add_drive(
             options["path"], node_name=options["node"], group=options["group"], actor=ACTOR
         )
+        if warning := system_disk.warning(Path(drive.path)):
+            self.stderr.write(warning)
         return cluster.drive_line(_drive(str(drive.pk)))
 
     def drain(self, options: Options) -> Answer:
@@ -114,7 +120,7 @@ def _selected(options: Options) -> list[Drive]:
 
 
 def _drive(text: str) -> Drive:
-    drive = cluster.drive_by(text)
+    drive = drive_names.find(text)
     if drive is None:
         raise CommandError(f"There is no drive {text}.")
     return drive

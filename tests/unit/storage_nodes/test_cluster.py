@@ -15,7 +15,7 @@ from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node, SegmentShard
 from tenants.models import Audit
 from tests.support import session
-from tests.support.clusters import store_coded
+from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json
 from tests.support.console import save
 
@@ -25,6 +25,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("small_reserves")]
 def test_the_default_cluster_says_that_it_does_not_survive_its_disk(
     three_zones: list[Drive],
 ) -> None:
+    record_journal(three_zones[::3])
     found = run_json("cluster", "status")
 
     promise = found["tolerance"]
@@ -90,6 +91,7 @@ def test_segments_short_of_shards_are_counted(three_zones: list[Drive]) -> None:
 def test_a_node_that_is_down_takes_its_shards_out_of_reach(three_zones: list[Drive]) -> None:
     numbers = [drive.pk for drive in three_zones]
     store_coded([*numbers[:3], *numbers[4:7], *numbers[8:11]])
+    record_journal(three_zones[::3])
     assert "Existing data survives the loss of 3 more drives, " in run("cluster", "status")
 
     Node.objects.filter(name="node-1").update(state="down")
@@ -130,6 +132,7 @@ def test_states_nobody_has_looked_at_lately_are_called_outdated(
 
 
 def test_the_page_for_people_has_the_promise_and_every_drive(three_zones: list[Drive]) -> None:
+    record_journal(three_zones[::3])
     page = run("cluster", "status")
 
     assert "survives the loss of 3 drives, 1 node, 1 zone\nor 0 physical disks." in page

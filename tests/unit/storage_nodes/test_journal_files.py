@@ -40,6 +40,6 @@ async def test_a_long_file_is_made_durable_on_its_way_written_or_copied() -> Non
     await writing.append([encoder.foot()])
     await writing.publish()
 
-    assert await journal_files.mend(stores, name, {1, 2, 3}, [1, 2, 3, 4])
+    assert await journal_files.copy(stores, name, {1, 2, 3}, 4) == (True, set())
 
     assert synced == {store.drive: 2 for store in stores.values()}

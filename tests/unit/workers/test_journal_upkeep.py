@@ -28,6 +28,7 @@ def test_a_failing_drive_is_left_out_and_made_up_for(drives: MemoryStorage) -> N
     begin()
     [holder, *_] = [n for n, store in drives.everything.items() if store.shards]
     drives.everything[holder].fenced = True
+    statements.changed("UPDATE journal_state SET tended = now()")
     change()
     copy_changes()
     [name, *_] = files(drives)
@@ -137,8 +138,7 @@ def test_a_damaged_copy_is_never_the_source_of_another(drives: MemoryStorage) ->
     copy_changes()
 
     [copies] = files(drives).values()
-    assert len(copies) == 4
-    assert sorted(copies.count(each) for each in set(copies)) == [1, 3]
+    assert sorted(copies.count(each) for each in set(copies)) == [1, 4]
 
 
 def test_a_snapshot_is_owed_when_the_files_have_grown(drives: MemoryStorage) -> None:

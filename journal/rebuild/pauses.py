@@ -1,0 +1,27 @@
+"""Puts paused jobs back, so that work an operator has stopped stays stopped after a rebuild."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import psycopg
+
+from journal.rebuild.report import Report
+
+# Work that is queued later under the same key joins these rows, and so stays paused.
+_RESTORE = """
+INSERT INTO job (id, family, subject, key, state, priority, done, attempts, token, owed_again,
+                 cancel_requested, last_error, detail)
+SELECT gen_random_uuid(), family, subject, key, 'paused', 0, 0, 0, 0, false, false, '', detail
+  FROM job_pause
+ON CONFLICT (family, key) DO UPDATE SET state = 'paused'
+"""
+_PAUSED_TYPES = "SELECT name FROM job_family WHERE paused ORDER BY name"
+
+
+def restore(connection: psycopg.Connection[tuple[Any, ...]], report: Report) -> None:
+    """Call it once the journaled tables are filled. A restored job starts from its beginning."""
+    if count := connection.execute(_RESTORE).rowcount:
+        report.notes.append(f"Jobs that are still paused: {count}. See `objstore jobs list`.")
+    if names := [name for (name,) in connection.execute(_PAUSED_TYPES)]:
+        report.notes.append(f"Job types that are still paused: {', '.join(names)}.")

@@ -1,0 +1,17 @@
+"""`manage.py flush_journal`: the last step of a clean stop, before the nodes end."""
+
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError
+
+from workers.journal_flush import flush
+
+
+class Command(BaseCommand):
+    help = "Copy all committed metadata changes to the drives now."
+    requires_system_checks: list[str] = []
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        if why := flush():
+            raise CommandError(f"The journal cannot be flushed. {why}")
+        self.stdout.write("The journal is up to date.")

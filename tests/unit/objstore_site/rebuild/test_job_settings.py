@@ -1,0 +1,41 @@
+"""What an operator paused or set stays so after a rebuild."""
+
+import pytest
+
+from jobs import control
+from jobs.catalogue import DRAIN
+from jobs.enqueue import enqueue
+from jobs.models import Job, JobFamily
+from tests.support import session
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import take_snapshot
+from workers.beat import queue_due
+from workers.runner import run_job
+
+
+@pytest.mark.parametrize("save", [copy_changes, take_snapshot])
+def test_pauses_and_settings_survive(source, save):
+    control.pause_family("lifecycle")
+    control.pause_family("scrub")
+    control.resume_family("scrub")
+    control.set_family("compact", interval_s=77, steps_per_s=0.5)
+    for drive in (1, 2, 3):
+        enqueue(DRAIN, drive, detail={"drive": drive})
+    drains = {job.subject: job.pk for job in Job.objects.filter(family="drain")}
+    control.pause(drains.values())
+    control.resume([drains["2"]])
+    control.cancel([drains["3"]])
+    save()
+
+    report = source.rebuild()
+
+    assert "Job types that are still paused: lifecycle." in report.notes
+    with session.pointed_at(source.target):
+        compact = JobFamily.objects.get(name="compact")
+        assert (compact.interval_s, compact.steps_per_s) == (77, 0.5)
+        assert not JobFamily.objects.get(name="scrub").paused
+        queue_due()
+        assert run_job(Job.objects.get(family="lifecycle").pk) == "not due"
+        enqueue(DRAIN, 1)
+        restored = Job.objects.get(family="drain")
+        assert (restored.subject, restored.state, restored.detail) == ("1", "paused", {"drive": 1})
