@@ -3,7 +3,8 @@
 An upload is left behind when neither it nor a part of it is younger than `jobs.upload_ttl_s`, and
 when two rounds found it so, unchanged, at least a period of theirs apart: after a jump of the
 clock whoever still sends parts has that long to send one. Each time it is decided under the
-upload's lock, so a part that arrives meanwhile saves it.
+upload's lock, so a part that arrives meanwhile saves it. A bucket's rule for incomplete uploads
+takes the place of all this for the keys that it covers.
 """
 
 from __future__ import annotations

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
+from buckets.configuration.lifecycle import LifecycleConfiguration
 from django_common import statements
 
 
@@ -36,7 +37,10 @@ def abort_stale(upload_id: UUID, older_than_s: float, certain_s: float) -> bool:
     """Abort an upload unless it or a part of it is younger.
 
     The first call only remembers what it found; one that comes `certain_s` later acts on it.
+    An upload that a lifecycle rule applies to is left to that rule, however long it allows.
     """
+    if _has_abort_rule(upload_id):
+        return False
     found = statements.rows(
         "SELECT abort_stale(%s, make_interval(secs => %s), make_interval(secs => %s))",
         upload_id,
@@ -59,4 +63,18 @@ def forget_completed(older_than_s: float, limit: int) -> int:
             older_than_s,
             limit,
         )
+    )
+
+
+def _has_abort_rule(upload_id: UUID) -> bool:
+    found = statements.rows(
+        "SELECT u.key, d.body, b.name FROM upload u JOIN bucket_document d USING (bucket_id)"
+        " JOIN bucket b ON b.id = u.bucket_id WHERE u.id = %s AND d.kind = %s",
+        upload_id,
+        LifecycleConfiguration.KIND,
+    )
+    return any(
+        rule.abort_uploads_days and rule.matches(key, 0, {})
+        for key, body, bucket in found
+        for rule in LifecycleConfiguration.loads(body, bucket).rules
     )

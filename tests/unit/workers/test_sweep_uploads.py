@@ -7,6 +7,8 @@ from uuid import UUID
 
 import pytest
 
+from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule
+from buckets.models import BucketDocument
 from core import clock
 from core.names import new_id
 from jobs.catalogue import SWEEP_UPLOADS
@@ -94,6 +96,22 @@ def test_a_stale_upload_is_aborted_and_a_young_one_is_not():
 
     assert open_uploads() == ["busy", "young"]
     assert ask("SELECT count(*) FROM upload_found_stale") == [(0,)]
+
+
+def test_an_upload_that_a_lifecycle_rule_covers_is_left_to_that_rule():
+    rules = [
+        LifecycleRule(prefix="kept/", abort_uploads_days=30),
+        LifecycleRule(prefix="disabled/", abort_uploads_days=30, enabled=False),
+        LifecycleRule(prefix="expiring/", expiration_days=30),
+    ]
+    document = LifecycleConfiguration(rules)
+    BucketDocument.objects.create(bucket_id=BUCKET, kind=document.KIND, body=document.dumps())
+    for key in ("kept/a", "disabled/a", "expiring/a", "other"):
+        begin(key, "2 days")
+
+    two_rounds()
+
+    assert open_uploads() == ["kept/a"]
 
 
 def test_a_jump_of_the_clock_alone_aborts_nothing():
