@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.contrib import admin
 
-from buckets.models import Bucket, BucketDocument, StorageClass
+from buckets.models import Bucket, BucketDocument
 from django_common.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
@@ -45,12 +45,3 @@ class BucketDocumentAdmin(ReadOnlyAdmin):
     list_select_related = ("bucket",)
     search_fields = ("bucket__name", "body")
     ordering = ("bucket__name", "kind")
-
-
-@admin.register(StorageClass)
-class StorageClassAdmin(ReadOnlyAdmin):
-    """Registered storage classes, without their options."""
-
-    fields = list_display = ("name", "coldness", "storage_policy", "backend", "read_through")
-    search_fields = ("name",)
-    ordering = ("coldness", "name")

@@ -129,6 +129,16 @@ class StorageClass(models.Model):
     backend = models.TextField(blank=True)
     options = models.BinaryField(null=True, help_text="JSON, encrypted under the master key.")
     read_through = models.BooleanField(default=False)
+    immutable = models.BooleanField(
+        default=False,
+        db_default=False,
+        help_text="The tier itself protects its data, so locked versions keep no local copy.",
+    )
+    host_key = models.TextField(
+        null=True,
+        blank=True,
+        help_text="The pinned key of an SFTP server. Null pins the next key that it offers.",
+    )
 
     class Meta:
         db_table = "storage_class"

@@ -200,12 +200,12 @@ class Jobs:
     grace_s: float = setting("60", "How long replaced copies stay readable.", kind=text.number)
     compact_below: float = setting("0.6", "A segment is compacted when its live fraction falls below this.", kind=text.fraction)
     compact_after_s: float = setting("600", "Minimum time since a segment's last change before it is compacted.", kind=text.number)
-    trash_s: float = setting("86400", "Maximum time files stay in the trash.", kind=text.number)
+    trash_s: float = setting("86400", "Maximum time files stay in the trash, and how long unused copies stay on remote tiers.", kind=text.number)
     trash_fraction: float = setting("0.05", "Maximum fraction of a drive used by trash.", kind=text.fraction)
     scrub_period_s: float = setting("2592000", "Time within which every shard is verified (30 days).", kind=text.positive_number)
     scrub_rate: int = setting("16MiB", "Bytes per second that a scrub reads from all drives together; raised as needed to keep the period.", kind=text.size_within("1KiB", "1024GiB"))
     move_rate: int = setting("128MiB", "Bytes per second that a rebalance, or the drain of one drive, moves at most.", kind=text.size_within("1KiB", "1024GiB"))
-    upload_ttl_s: float = setting("86400", "Age at which an unfinished multipart upload is aborted.", kind=text.positive_number)
+    upload_ttl_s: float = setting("86400", "Idle time after which a multipart upload is aborted, unless a lifecycle rule for incomplete uploads covers it.", kind=text.positive_number)
 
 
 @dataclass(frozen=True, kw_only=True)

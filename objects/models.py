@@ -9,7 +9,7 @@ one version or part; a bucket with versions cannot be deleted (sql/guards.sql).
 
 from django.db import models
 from django.db.models import Q
-from django.db.models.functions import Now
+from django.db.models.functions import Coalesce, Now
 
 from buckets.models import Bucket, StorageClass
 from core.names import new_id
@@ -262,6 +262,18 @@ class RemoteCopy(models.Model):
         LIVE = "live"
         RELEASED = "released"
 
+    class Local(models.TextChoices):
+        """What the drives hold of the version. `refresh_remote_copy` keeps it up to date."""
+
+        UNKNOWN = ""
+        NONE = "none"
+        KEPT = "kept"
+        RESTORED = "restored"
+        # Queued for a move, with and without local data.
+        MOVING = "moving"
+        FETCHING = "fetching"
+        EMPTY = "empty"
+
     id = models.UUIDField(primary_key=True, default=new_id)
     tier = models.ForeignKey(StorageClass, on_delete=models.PROTECT, related_name="+")
     version_id = models.UUIDField()
@@ -270,6 +282,12 @@ class RemoteCopy(models.Model):
     chunks = models.IntegerField(default=0, help_text="How many blobs may exist.")
     state = models.TextField(choices=State.choices, default=State.WRITING)
     changed = models.DateTimeField(db_default=Now())
+    local_copy = models.TextField(choices=Local.choices, blank=True, db_default="")
+    locked_until = models.DateTimeField(null=True, help_text="The year 9999 for a legal hold.")
+    checked = models.DateTimeField(
+        null=True, help_text="When it was last verified, or last failed to be deleted."
+    )
+    problem = models.TextField(blank=True, db_default="", help_text="What was wrong then.")
 
     class Meta:
         db_table = "remote_copy"
@@ -277,8 +295,51 @@ class RemoteCopy(models.Model):
         indexes = [
             models.Index(
                 fields=["state", "id"], condition=~Q(state="live"), name="remote_copy_unused"
-            )
+            ),
+            models.Index(
+                fields=["tier", "local_copy", "locked_until"],
+                condition=Q(state="live"),
+                name="remote_copy_local",
+            ),
+            models.Index(
+                "tier",
+                Coalesce("checked", "changed"),
+                condition=Q(state="live"),
+                name="remote_copy_checked",
+            ),
+            models.Index(fields=["tier"], condition=~Q(problem=""), name="remote_copy_problem"),
         ]
 
     def __str__(self) -> str:
         return f"{self.tier_id} {self.id.hex}"
+
+
+class Transfer(models.Model):
+    """A move of one version that takes several steps, or that has failed and will be retried.
+
+    Data that was already written to the drives has extents whose `version_id` is this row's id.
+    """
+
+    id = models.UUIDField(primary_key=True, default=new_id)
+    job = models.TextField(help_text="transition, restore or reencode")
+    version_id = models.UUIDField()
+    bucket = models.TextField()
+    key = models.TextField()
+    size = models.BigIntegerField()
+    plan = models.TextField(blank=True, help_text="Which bytes go where. Progress holds for it.")
+    done_bytes = models.BigIntegerField(default=0)
+    step_bytes = models.BigIntegerField(default=0, help_text="How much the next step fetches.")
+    copy_id = models.UUIDField(null=True, help_text="The remote copy that is being written.")
+    attempts = models.IntegerField(default=0)
+    error = models.TextField(blank=True)
+    retry_at = models.DateTimeField(null=True)
+    changed = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "tier_transfer"
+        constraints = [
+            models.UniqueConstraint(fields=["version_id", "job"], name="tier_transfer_version")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.job} of {self.bucket}/{self.key}"

@@ -13,6 +13,7 @@ from events import delivery
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
+from objects.tiers import report as tier_report
 from replication import links
 from storage_nodes.cluster import exposure, survey
 from storage_nodes.models import Drive, Node
@@ -84,6 +85,7 @@ def measure() -> None:
     }
     delivery.measure()
     links.measure()
+    tier_report.measure()
     usage = statements.rows(USAGE, most=MOST_BUCKETS)
     metrics.objects_stored.values = {(name,): objects for name, objects, _ in usage}
     metrics.bytes_stored.values = {(name,): size for name, _, size in usage}

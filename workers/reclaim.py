@@ -19,6 +19,7 @@ from django_common import statements
 from jobs.catalogue import RECLAIM
 from jobs.step import NotYet, Step
 from objects.maintenance import rewrite
+from objects.tiers import copies
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
 from workers import collect, compact, encode
@@ -127,6 +128,7 @@ def _trash(phase: _Phase) -> Iterator[UUID]:
 
 
 def _purge(phase: _Phase) -> Iterable[UUID]:
+    copies.empty_trash()
     for drive, store in phase.here.stores.items():
         try:
             run(store.empty_trash(0.0))

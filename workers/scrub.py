@@ -20,6 +20,7 @@ from core.observability import metrics
 from django_common import statements
 from jobs.catalogue import SCRUB
 from jobs.step import Step
+from objects.tiers import upkeep
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
 from storage_nodes.formats.shard_name import ShardName
@@ -51,6 +52,8 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """One pass. Progress counts segments."""
     here, settings = storage(), config().jobs
     began = cursor["began"] if cursor else statements.one("SELECT clock_timestamp()::text")
+    if not cursor:
+        _include_remote_copies(subject, full=bool(context.detail.get("full")))
     condition, *params = _selection(subject, full=bool(context.detail.get("full")))
     states = "state IN ('open', 'sealed', 'stored')" if subject else AT_REST
     selection = (f"{states} AND created <= %s AND {condition}", began, *params)
@@ -70,6 +73,14 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         yield from limit.after(max(row.shard_bytes, MIN_SHARD_BYTES) * len(row.drives), step)
     if not subject:
         checks.forget_deleted()
+
+
+def _include_remote_copies(subject: str, *, full: bool) -> None:
+    """Another job reads them, so that this one never waits for a tier."""
+    if subject.startswith("version:"):
+        upkeep.request_scrub(UUID(subject.removeprefix("version:")))
+    elif full and not subject:
+        upkeep.request_scrub()
 
 
 def _selection(subject: str, *, full: bool) -> tuple[Any, ...]:

@@ -147,6 +147,30 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Some segments were not verified within the scrub period."}
 
+      - alert: ObjstoreTierCopyDamaged
+        expr: max by (tier) (objstore_tier_damaged_copies) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "Copies on tier {{ $labels.tier }} are damaged. See `objstore tier problems`."}
+
+      - alert: ObjstoreTierScrubOverdue
+        expr: max by (tier) (objstore_tier_scrub_overdue_copies) > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations: {summary: "Some copies on tier {{ $labels.tier }} were not verified within the scrub period."}
+
+      - alert: ObjstoreLockedVersionsUnprotected
+        expr: max by (tier) (objstore_tier_unprotected_versions) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations: {summary: "Locked versions on tier {{ $labels.tier }} still have no local copy."}
+
+      - alert: ObjstoreTierMovesFailing
+        expr: max by (type) (objstore_tier_failing_moves) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "The {{ $labels.type }} job cannot move some versions. See `objstore tier problems`."}
+
       - alert: ObjstoreStripeInconsistent
         expr: max(objstore_inconsistent_segments) > 0
         for: 5m

@@ -31,6 +31,7 @@ RESTORING = "(tiering ? 'restore_days' OR tiering ? 'restored_until')"
 
 INDEXES = {
     "version_moving": f"(bucket_id, key, rank) WHERE {MOVING}",
+    "version_moving_to": f"((tiering ->> 'target'), bucket_id, key, rank) WHERE {MOVING}",
     "version_restoring": f"(bucket_id, key, rank) WHERE {RESTORING}",
     "version_age": f"(bucket_id, {STATE}, storage_class, {DAY}, key, rank) WHERE {BY_AGE}",
     "version_foreign": "(bucket_id, key) WHERE owner_id IS NOT NULL",

@@ -3,6 +3,8 @@
 -- Called by commit_versions with the key locked. `body`: bucket_id, key, version_id, `expected` and `set`
 -- (storage_class, storage_policy and tiering, before and after), and optionally `extents`, `event`
 -- and `data_key_id`, which says whose ciphertext was moved: a replica may reuse a version's id.
+-- `transfer` takes the place of `extents` when the data was written in steps; with `at`, the row is one
+-- such step, and the version stays as it is. The functions for both are in remote_copies.sql.
 CREATE OR REPLACE FUNCTION commit_move(body jsonb) RETURNS commit_outcome LANGUAGE plpgsql AS $$
 DECLARE
     old version;
@@ -16,7 +18,28 @@ BEGIN
     ) OR body ? 'data_key_id' AND body ->> 'data_key_id' IS DISTINCT FROM old.encryption ->> 'id' THEN
         RETURN result;
     END IF;
+    IF body ? 'at' THEN
+        IF stage_extents((body ->> 'transfer')::uuid, (body ->> 'at')::bigint, body -> 'extents') THEN
+            result.outcome := 'done';
+        END IF;
+        RETURN result;
+    END IF;
     moved := jsonb_populate_record(old, body -> 'set');
+    IF body ? 'transfer' THEN
+        PERFORM FROM tier_transfer WHERE id = (body ->> 'transfer')::uuid AND done_bytes = size FOR UPDATE;
+        IF NOT FOUND THEN
+            RETURN result;
+        END IF;
+    ELSIF body -> 'extents' = '[]' THEN
+        IF needs_local_copy(moved) THEN
+            body := body - 'extents';
+        END IF;
+    ELSIF NOT body ? 'extents' AND old.tiering ? 'copy' AND old.size > 0
+          AND (moved.tiering ->> 'copy' IS NULL OR moved.tiering ? 'restored_until')
+          AND NOT EXISTS (SELECT FROM extent WHERE version_id = old.id) THEN
+        -- The caller counted on a local copy that has been dropped since.
+        RETURN result;
+    END IF;
     IF moved.tiering ->> 'copy' <> coalesce(old.tiering ->> 'copy', '') THEN
         UPDATE remote_copy SET state = 'live', changed = now()
         WHERE id = (moved.tiering ->> 'copy')::uuid AND state = 'writing';
@@ -27,7 +50,10 @@ BEGIN
     UPDATE version
     SET storage_class = moved.storage_class, storage_policy = moved.storage_policy, tiering = moved.tiering
     WHERE id = old.id;
-    IF body ? 'extents' THEN
+    IF body ? 'transfer' THEN
+        body := body - 'transfer'
+            || jsonb_build_object('extents', adopt_extents((body ->> 'transfer')::uuid, old.id));
+    ELSIF body ? 'extents' THEN
         DELETE FROM extent WHERE version_id = old.id;
         PERFORM add_extents(old.id, NULL, body -> 'extents');
     END IF;
@@ -35,6 +61,9 @@ BEGIN
        AND coalesce((old.encryption ->> 'stored_size')::bigint, old.size)
            <> (SELECT coalesce(sum(length), 0) FROM extent WHERE version_id = old.id) THEN
         RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);
+    END IF;
+    IF moved.tiering ? 'copy' THEN
+        PERFORM refresh_remote_copy((moved.tiering ->> 'copy')::uuid);
     END IF;
     IF moved.tiering ? 'restore_days' THEN
         PERFORM owe('restore', '');
@@ -52,7 +81,8 @@ $$;
 CREATE OR REPLACE FUNCTION release_remote_copy() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NEW.tiering -> 'copy' IS DISTINCT FROM OLD.tiering -> 'copy' THEN
-        UPDATE remote_copy SET state = 'released', changed = now() WHERE id = (OLD.tiering ->> 'copy')::uuid;
+        UPDATE remote_copy SET state = 'released', changed = now(), problem = ''
+        WHERE id = (OLD.tiering ->> 'copy')::uuid;
     END IF;
     RETURN NULL;
 END

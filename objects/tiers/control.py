@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 from django.db import transaction
@@ -23,12 +23,12 @@ from core.errors import (
 from core.io import bridge
 from core.names import check_bucket_name
 from django_common import statements
-from jobs.catalogue import REENCODE
+from jobs.catalogue import REENCODE, SCRUB_REMOTE
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects.maintenance.indexes import BY_AGE, MOVING, STATE
 from objects.models import RemoteCopy
-from objects.tiers import remote
+from objects.tiers import relocation, remote
 from storage_nodes.cluster import groups
 from storage_nodes.policy import policy
 from tenants import audit
@@ -37,7 +37,6 @@ from tenants.models import Tenant
 MAX_CLASSES = 50
 MAX_COLDNESS = 10_000
 MAX_OPTIONS_BYTES = 64 << 10
-_PROBE_TIMEOUT_S = 30
 _LABELS_IN_USE = f"""
     SELECT EXISTS (SELECT FROM bucket b, LATERAL (
                SELECT FROM version WHERE bucket_id = b.id AND {STATE} IN ('c', 'n')
@@ -62,6 +61,7 @@ def add(
     options: Mapping[str, Any] | None = None,
     read_through: bool = False,
     coldness: int | None = None,
+    immutable: bool = False,
     actor: str,
 ) -> StorageClass:
     """Map a class to a storage policy or to a remote, which is tested first."""
@@ -73,11 +73,14 @@ def add(
     if coldness is not None and not 1 <= coldness <= MAX_COLDNESS:
         raise InvalidArgument(f"The coldness must be between 1 and {MAX_COLDNESS}.")
     _check_vacant(name)
-    row = StorageClass(name=name, backend=backend.strip())
+    row = StorageClass(name=name, backend=backend.strip(), host_key="")
     row.coldness = coldness or _default_coldness(row)
-    _configure(row, storage_policy, (options or {}) if backend else options, read_through)
+    options = (options or {}) if backend else options
+    _configure(row, storage_policy, options, read_through, immutable)
+    if options is not None:
+        _prepare(row, remote.RemoteTier(name, row.backend, options))
     with transaction.atomic():
-        _publish(actor, "add", row)
+        _publish(actor, "add", row, **{"immutable": True} if immutable else {})
         _check_vacant(name)
         row.save(force_insert=True)
     return row
@@ -89,15 +92,40 @@ def update(
     storage_policy: str = "",
     options: Mapping[str, Any] | None = None,
     read_through: bool | None = None,
+    immutable: bool | None = None,
+    accept_missing: bool = False,
     actor: str,
 ) -> StorageClass:
-    """Change what is given. Options are replaced as a whole."""
+    """Change what is given. Options are replaced as a whole, and must lead to the tier's data.
+
+    `accept_missing` takes a location that lacks data, and has `scrub_remote` find out what.
+    """
     row = _registered(name)
-    if not (changed := _configure(row, storage_policy, options, read_through)):
-        raise InvalidArgument("Give a storage policy, options or read-through.")
+    if accept_missing and options is None:
+        raise InvalidArgument("Accepting missing data needs the options of a location.")
+    is_remote = bool(row.backend)
+    moves_away = is_remote and options is not None and not relocation.is_same_location(row, options)
+    if not (changed := _configure(row, storage_policy, options, read_through, immutable)):
+        raise InvalidArgument("Give a storage policy, options, read-through or immutability.")
+    detail: dict[str, Any] = {"fields": changed}
+    detail |= {} if immutable is None else {"immutable": immutable}
+    detail |= {"accept_missing": True} if accept_missing else {}
+    proof = None
+    if options is not None:
+        row.host_key = row.host_key or ""
+        changed = [*changed, "host_key"]
+        tier = remote.RemoteTier(row.name, row.backend, options, row.host_key)
+        if not accept_missing:
+            with _as_refusal("The options must lead to the tier's existing data. "):
+                proof = relocation.prove(tier, every_blob=moves_away)
+        _prepare(row, tier)
     with transaction.atomic():
-        _publish(actor, "update", _registered(name), fields=changed)
+        _publish(actor, "update", _registered(name), **detail)
+        if moves_away or accept_missing:
+            relocation.switch(row.name, proof)
         row.save(update_fields=changed)
+        if accept_missing or immutable:
+            enqueue(SCRUB_REMOTE, row.name, detail={"full": True} if accept_missing else None)
     return row
 
 
@@ -106,7 +134,10 @@ def remove(name: str, *, actor: str) -> None:
     """Remove an unused class. A built-in one becomes a plain label again."""
     row = _registered(name)
     if RemoteCopy.objects.filter(tier=row).exists():
-        raise DeleteConflict(f"{row.name} still holds remote copies.")
+        raise DeleteConflict(
+            f"{row.name} still holds remote copies. Those of deleted or moved objects stay for the"
+            " trash period, which `objstore cluster reclaim` ends."
+        )
     if row.name not in BUILT_IN:
         if statements.one(_LABELS_IN_USE, name=row.name):
             raise DeleteConflict(f"Objects or uploads still have the class {row.name}.")
@@ -146,12 +177,13 @@ def _configure(
     storage_policy: str,
     options: Mapping[str, Any] | None,
     read_through: bool | None,
+    immutable: bool | None,
 ) -> list[str]:
     """Validate and set what is given; return the fields' names."""
     if row.backend and storage_policy:
         raise InvalidArgument("A remote tier has no storage policy.")
-    if not row.backend and (options is not None or read_through):
-        raise InvalidArgument("Only a remote tier has options and read-through.")
+    if not row.backend and (options is not None or read_through or immutable):
+        raise InvalidArgument("Only a remote tier has options, read-through and immutability.")
     changed = []
     if storage_policy:
         groups.existing(policy(storage_policy).group)
@@ -160,27 +192,28 @@ def _configure(
     if read_through is not None:
         row.read_through = read_through
         changed.append("read_through")
+    if immutable is not None:
+        row.immutable = immutable
+        changed.append("immutable")
     if options is not None:
         row.options = remote.seal_options(row.name, options)
         if len(row.options) > MAX_OPTIONS_BYTES:
             raise InvalidArgument("The options may take at most 64 KiB.")
-        has_copies = RemoteCopy.objects.filter(tier_id=row.name).exists()
-        bridge.run(_probe(remote.RemoteTier(row.name, row.backend, options), has_copies))
         changed.append("options")
     return changed
 
 
-async def _probe(tier: remote.RemoteTier, has_copies: bool) -> None:
+def _prepare(row: StorageClass, tier: remote.RemoteTier) -> None:
+    with _as_refusal(""):
+        bridge.run(tier.prepare(is_immutable=row.immutable))
+
+
+@contextmanager
+def _as_refusal(hint: str) -> Iterator[None]:
     try:
-        async with asyncio.timeout(_PROBE_TIMEOUT_S):
-            if has_copies:
-                await tier.check()
-            await tier.prepare()
+        yield
     except TierUnavailable as error:
-        hint = "The options must lead to the tier's existing data. " if has_copies else ""
         raise InvalidArgument(hint + error.message) from error
-    except TimeoutError:
-        raise InvalidArgument(f"The tier did not answer within {_PROBE_TIMEOUT_S} s.") from None
 
 
 def _publish(actor: str, verb: str, row: StorageClass, **detail: Any) -> None:

@@ -5,30 +5,38 @@ A copy's row counts each blob before it is written and outlives them all, so a c
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
-from datetime import timedelta
+from collections.abc import Iterator
+from contextlib import aclosing
+from datetime import datetime, timedelta
 from uuid import UUID
 
-from django.db.models.functions import Now
+from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Greatest, Now
 
-from buckets.models import StorageClass
+from core import clock
 from core.config import config
 from core.errors import IncompleteBody, TierUnavailable
-from core.io import bridge
-from core.io.streams import Body
-from objects.metadata.found import VersionView
-from objects.models import RemoteCopy
+from django_common import statements
+from jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
+from jobs.enqueue import enqueue
+from objects.metadata.found import Found
+from objects.models import RemoteCopy, Transfer
 from objects.store import Store
-from objects.tiers import remote
+from objects.tiers import remote, transfers
+from objects.tiers.registered import checked_tier
+from objects.tiers.stream import StoredRange
 
-# Far longer than one blob may take.
+# Far longer than one blob may take. A copy that a transfer will resume is never abandoned.
 ABANDONED_AFTER = timedelta(hours=1)
+# A step ends with the blob during which this time has passed.
+STEP_S = 2.0
 
 # Until the release is journaled, a rebuild would bring back the version that needs the copy.
 _DELETABLE = """
     SELECT r.* FROM remote_copy r, journal_state s
-     WHERE r.state = 'released' AND r.id > %s AND r.changed <= now() - %s
+     WHERE r.state = 'released' AND r.tier_id = %s AND r.id > %s AND r.changed <= %s
+       AND (r.problem = '' OR r.checked < %s)
        AND s.snapshot IS NOT NULL AND s.origin = journal_origin()
        AND r.id::text NOT IN (
            SELECT c.body #>> '{row,id}' FROM change c
@@ -37,64 +45,161 @@ _DELETABLE = """
            (SELECT tiering ->> 'copy' FROM version WHERE id = r.version_id)
      ORDER BY r.id LIMIT 100
 """
+_RETRY_DELETE_AFTER = timedelta(hours=1)
 
 
-def tier_named(name: str) -> remote.RemoteTier:
-    row = StorageClass.objects.filter(name=name).first()
-    if row is None or row.options is None:
-        raise TierUnavailable(f"{name} is not a remote tier.")
-    return remote.connect(name, row.backend, bytes(row.options))
+def blob(copy: RemoteCopy, index: int) -> tuple[str, int]:
+    """The name of one of the copy's blobs, and the length of its content."""
+    size = min(copy.chunk_bytes, copy.size - index * copy.chunk_bytes)
+    return remote.blob_name(copy.id, index), size
 
 
-@asynccontextmanager
-async def written(
-    store: Store, tier_name: str, version: VersionView, body: Body
-) -> AsyncIterator[str]:
-    """Write and verify a copy, and give its id. It is released unless the block commits it."""
-    tier = await store.control(tier_named, tier_name)
-    await tier.check()
-    copy = RemoteCopy(
+def paged(rows: QuerySet[RemoteCopy]) -> Iterator[RemoteCopy]:
+    """The rows by id, a page at a time."""
+    page = list(rows.order_by("id")[:100])
+    while page:
+        yield from page
+        page = list(rows.filter(id__gt=page[-1].id).order_by("id")[:100])
+
+
+async def write_step(store: Store, found: Found, tier_name: str) -> RemoteCopy | None:
+    """Write and verify the version's next blobs. Returns the copy once all of them are there."""
+    # The row comes before the tier's options are read: `tier set` releases unfinished copies.
+    copy, transfer = await store.control(_resume, found, tier_name)
+    try:
+        tier = await checked_tier(store, tier_name)
+        start = transfer.done_bytes if transfer else 0
+        if not await _write_blobs(store, found, tier, copy, start):
+            return None
+        # Blobs are deleted from the first on, and a restored database may not know of that.
+        if transfer and start and not await tier.has(*blob(copy, 0)):
+            await store.control(transfers.drop, transfer.id)
+            return None
+    except BaseException as error:
+        # A backend that cannot overwrite would keep a torn blob for ever.
+        is_torn = isinstance(error.__cause__, ValueError)
+        if transfer is None or (is_torn and transfer.attempts >= 2):
+            await store.control(release, copy)
+        raise
+    return copy
+
+
+def release(copy: RemoteCopy) -> None:
+    """Give up a copy, unless a version has been switched to it."""
+    _unfinished(copy).update(state=RemoteCopy.State.RELEASED, changed=Now())
+
+
+def release_abandoned() -> None:
+    """Release the copies whose writer died, and that nothing will resume."""
+    resumable = Transfer.objects.exclude(copy_id=None).values("copy_id")
+    RemoteCopy.objects.filter(
+        state=RemoteCopy.State.WRITING, changed__lt=Now() - ABANDONED_AFTER
+    ).exclude(id__in=resumable).update(state=RemoteCopy.State.RELEASED, changed=Now())
+
+
+def empty_trash() -> None:
+    """Queue the deletion of all copies that are released by now. It does not wait for any tier."""
+    now = statements.one("SELECT now()")
+    run_at = now + timedelta(seconds=min(config().jobs.grace_s, LONGEST_WAIT_S))
+    released = RemoteCopy.objects.filter(state=RemoteCopy.State.RELEASED)
+    for name in released.values_list("tier_id", flat=True).distinct():
+        enqueue(COLLECT_REMOTE, name, run_at=run_at, detail={"emptied_at": now.isoformat()})
+
+
+def deletable(
+    tier_name: str, after: UUID, *, emptied_at: datetime | None = None, retries: bool = False
+) -> Iterator[RemoteCopy]:
+    """The tier's released copies whose time in the trash is over, by id.
+
+    That includes all that were released before `emptied_at`, once their readers have finished.
+    One that could not be deleted is left out for an hour, except with `retries`.
+    """
+    settings, now = config().jobs, statements.one("SELECT now()")
+    cutoff = now - timedelta(seconds=settings.grace_s + settings.trash_s)
+    if emptied_at is not None:
+        cutoff = max(cutoff, min(emptied_at, now - timedelta(seconds=settings.grace_s)))
+    failed_before = now if retries else now - _RETRY_DELETE_AFTER
+    while page := list(
+        RemoteCopy.objects.raw(_DELETABLE, [tier_name, after, cutoff, failed_before])
+    ):
+        after = page[-1].id
+        yield from page
+
+
+async def delete_step(store: Store, copy: RemoteCopy, index: int) -> int | None:
+    """Delete the copy's blobs from `index` on. Returns where to go on, or None when it is done.
+
+    Raises if the tier is down. If it only refuses this copy, that is recorded as its problem.
+    """
+    tier, until = await checked_tier(store, copy.tier_id), clock.monotonic() + STEP_S
+    row = RemoteCopy.objects.filter(id=copy.id)
+    while index < copy.chunks:
+        try:
+            await tier.delete(remote.blob_name(copy.id, index))
+        except TierUnavailable as error:
+            await tier.check()
+            await store.control(row.update, problem=error.message[:1000], checked=Now())
+            return None
+        index += 1
+        if index < copy.chunks and clock.monotonic() >= until:
+            return index
+    await store.control(row.delete)
+    return None
+
+
+async def _write_blobs(
+    store: Store, found: Found, tier: remote.RemoteTier, copy: RemoteCopy, start: int
+) -> bool:
+    until, buffer = clock.monotonic() + STEP_S, bytearray()
+    async with aclosing(StoredRange(store, found, start, copy.size)) as body:
+        while start < copy.size:
+            index = start // copy.chunk_bytes
+            name, size = blob(copy, index)
+            while len(buffer) < size:
+                if not (piece := await body.read()):
+                    raise IncompleteBody()
+                buffer += piece
+            counted = {"chunks": Greatest("chunks", index + 1), "changed": Now()}
+            if not await store.control(_unfinished(copy).update, **counted):
+                return False  # it was released meanwhile, and the next step starts another
+            await tier.put(name, bytes(buffer[:size]))
+            del buffer[:size]
+            start += size
+            if copy.size > copy.chunk_bytes:
+                await store.control(_record_progress, copy, start)
+            if clock.monotonic() >= until:
+                break
+    return start == copy.size
+
+
+@transaction.atomic
+def _resume(found: Found, tier_name: str) -> tuple[RemoteCopy, Transfer | None]:
+    """A copy of one blob needs no transfer."""
+    version = found.version
+    assert version is not None
+    transfer = None
+    if version.stored_size > remote.CHUNK_BYTES:
+        transfer = transfers.resume(TRANSITION.name, found, f"tier {tier_name}")
+        writing = RemoteCopy.objects.filter(state=RemoteCopy.State.WRITING)
+        if transfer.copy_id and (copy := writing.filter(id=transfer.copy_id).first()):
+            return copy, transfer
+    copy = RemoteCopy.objects.create(
         tier_id=tier_name,
         version_id=version.id,
         size=version.stored_size,
         chunk_bytes=remote.CHUNK_BYTES,
     )
-    await store.control(copy.save)
-    unfinished = RemoteCopy.objects.filter(id=copy.id, state=RemoteCopy.State.WRITING)
-    try:
-        buffer = bytearray()
-        for index, start in enumerate(range(0, copy.size, copy.chunk_bytes)):
-            while len(buffer) < min(copy.chunk_bytes, copy.size - start):
-                if not (piece := await body.read()):
-                    raise IncompleteBody()
-                buffer += piece
-            if not await store.control(unfinished.update, chunks=index + 1, changed=Now()):
-                raise TierUnavailable("The upload stalled and was abandoned.")
-            await tier.put(remote.blob_name(copy.id, index), bytes(buffer[: copy.chunk_bytes]))
-            del buffer[: copy.chunk_bytes]
-        yield str(copy.id)
-    finally:
-        await store.control(unfinished.update, state=RemoteCopy.State.RELEASED, changed=Now())
+    if transfer:
+        transfer.copy_id, transfer.done_bytes = copy.id, 0
+        Transfer.objects.filter(id=transfer.id).update(copy_id=copy.id, done_bytes=0)
+    return copy, transfer
 
 
-def release_abandoned() -> None:
-    """Release the copies whose writer died."""
-    RemoteCopy.objects.filter(
-        state=RemoteCopy.State.WRITING, changed__lt=Now() - ABANDONED_AFTER
-    ).update(state=RemoteCopy.State.RELEASED)
+def _record_progress(copy: RemoteCopy, done_bytes: int) -> None:
+    Transfer.objects.filter(version_id=copy.version_id, copy_id=copy.id).update(
+        done_bytes=done_bytes, attempts=0, error="", retry_at=None, changed=Now()
+    )
 
 
-def deletable(after: UUID) -> Iterator[RemoteCopy]:
-    """The released copies whose blobs may go now, by id."""
-    grace = timedelta(seconds=config().jobs.grace_s)
-    while page := list(RemoteCopy.objects.raw(_DELETABLE, [after, grace])):
-        after = page[-1].id
-        yield from page
-
-
-def delete(copy: RemoteCopy) -> None:
-    tier = tier_named(copy.tier_id)
-    bridge.run(tier.check())
-    for index in range(copy.chunks):
-        bridge.run(tier.delete(remote.blob_name(copy.id, index)))
-    RemoteCopy.objects.filter(id=copy.id).delete()
+def _unfinished(copy: RemoteCopy) -> QuerySet[RemoteCopy]:
+    return RemoteCopy.objects.filter(id=copy.id, state=RemoteCopy.State.WRITING)

@@ -2,44 +2,38 @@
 
 from __future__ import annotations
 
-import asyncio
+import io
 import json
 import logging
-import os
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext, suppress
 from functools import lru_cache
 from hashlib import sha256
-from pathlib import Path
 from typing import Any, TypeVar
 from uuid import UUID
 
-from django.core.exceptions import ImproperlyConfigured
-from django.core.files.base import ContentFile
-from django.core.files.storage import FileSystemStorage, InMemoryStorage, Storage
-from django.utils.module_loading import import_string
+from django.core.files.base import File
+from django.core.files.storage import Storage
 
 from core import crypto
 from core.errors import TierUnavailable
+from core.io import deadline
 from core.names import new_id
 from core.observability import metrics
+from objects.tiers.backends.opening import open_storage
 from tenants.keyring import keyring
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 CHUNK_BYTES = 8 << 20
+# For the transfer of a blob. It starts again with every `_PROGRESS_BYTES` that are moved.
 TIMEOUT_S = 300.0
-BACKENDS = {
-    "filesystem": "django.core.files.storage.FileSystemStorage",
-    "s3": "storages.backends.s3.S3Storage",
-    "azure": "storages.backends.azure_storage.AzureStorage",
-    "gcs": "storages.backends.gcloud.GoogleCloudStorage",
-    "sftp": "storages.backends.sftpstorage.SFTPStorage",
-}
+# For a whole call that moves no data.
+SHORT_TIMEOUT_S = 20.0
+_PROGRESS_BYTES = 256 << 10
 _MAGIC = b"OBJSTIR1"
 _HEADER_BYTES = 40
-_THREADS = 8
 
 
 def blob_name(copy_id: UUID, index: int) -> str:
@@ -51,62 +45,129 @@ def seal_options(name: str, options: Mapping[str, Any]) -> bytes:
     return crypto.seal(json.dumps(options).encode(), f"storage-class:{name}")
 
 
+def open_options(name: str, sealed_options: bytes) -> dict[str, Any]:
+    return dict(json.loads(crypto.open_sealed(sealed_options, f"storage-class:{name}")))
+
+
 @lru_cache(maxsize=64)
-def connect(name: str, backend: str, sealed_options: bytes) -> RemoteTier:
-    options = json.loads(crypto.open_sealed(sealed_options, f"storage-class:{name}"))
-    return RemoteTier(name, backend, options)
+def connect(name: str, backend: str, sealed_options: bytes, host_key: str | None) -> RemoteTier:
+    return RemoteTier(name, backend, open_options(name, sealed_options), host_key)
 
 
 class RemoteTier:
-    """Every failure is `TierUnavailable`. A tier that hangs blocks only its own threads."""
+    """Every failure is `TierUnavailable`. A tier that hangs blocks only its own threads.
 
-    def __init__(self, name: str, backend: str, options: Mapping[str, Any]) -> None:
+    `host_key` is the key that was pinned for an SFTP server; None accepts an unknown one.
+    """
+
+    def __init__(
+        self, name: str, backend: str, options: Mapping[str, Any], host_key: str | None = ""
+    ) -> None:
         self.name = name
-        self._backend = BACKENDS.get(backend, backend)
+        self._backend = backend
         self._options = options
+        self._host_key = host_key
         self._marker = f"objstore-tier-{name}"
-        self._threads = ThreadPoolExecutor(_THREADS, "tier")
+        # Threads that hang in one mount must not count against the location that replaces it.
+        self._destination = f"tier {name} {options.get('location', '')}".strip()
         # Not every backend is thread-safe, so each call borrows an instance.
         self._idle: list[Storage] = []
 
     async def put(self, name: str, content: bytes) -> None:
-        """Store a new blob, and read it back."""
-        await self._run(lambda storage: _put(storage, name, content))
+        """Store a blob, and read it back. It may be repeated after an interruption."""
+        await self._run(lambda storage: _put(storage, name, content), TIMEOUT_S)
         metrics.tier_bytes.add((self.name, "written"), by=len(content))
 
     async def get(self, name: str) -> bytes:
-        content = await self._run(lambda storage: _get(storage, name))
+        content = await self._run(lambda storage: _get(storage, name), TIMEOUT_S)
         metrics.tier_bytes.add((self.name, "read"), by=len(content))
         return content
 
+    async def has(self, name: str, size_bytes: int) -> bool:
+        """Whether a blob with this much content is there. It is not read."""
+
+        def look(storage: Storage) -> bool:
+            if not storage.exists(name):
+                return False
+            # A backend that compresses or encrypts reports another size.
+            is_whole = storage.size(name) == _HEADER_BYTES + size_bytes
+            with suppress(ValueError):
+                return is_whole or len(_get(storage, name)) == size_bytes
+            return False
+
+        return await self._run(look)
+
+    async def inspect(self, name: str, size_bytes: int) -> str:
+        """Read a blob and say what is wrong with it, if anything. Raises if the tier is down."""
+        problem = ""
+        for _ in range(2):
+            try:
+                content = await self.get(name)
+            except TierUnavailable as error:
+                if isinstance(error.__cause__, deadline.Expired):
+                    raise
+                await self.check()
+                is_missing = isinstance(error.__cause__, FileNotFoundError)
+                problem = f"{name} is missing" if is_missing else f"{name}: {error.__cause__}"
+            else:
+                return "" if len(content) == size_bytes else f"{name} has the wrong length"
+        return problem
+
+    async def set_permissions(self, name: str) -> None:
+        """Make a blob private that was written when files were readable by everyone."""
+        await self._run(lambda storage: _if_supported(storage, "set_permissions", name))
+
     async def delete(self, name: str) -> None:
-        await self._run(lambda storage: storage.delete(name) if storage.exists(name) else None)
+        await self._run(lambda storage: _delete(storage, name))
 
     async def check(self) -> None:
         """Fail unless this is the registered location, rather than an empty mount point."""
         await self._run(lambda storage: _get(storage, self._marker))
 
-    async def prepare(self) -> None:
+    async def offered_host_key(self) -> str:
+        """The key of an SFTP server that holds this tier; empty for other backends."""
+
+        def look(storage: Any) -> str:
+            if not hasattr(storage, "trusts_first_key"):
+                return ""
+            _get(storage, self._marker)
+            return str(storage.offered_key)
+
+        return await self._run(look)
+
+    async def prepare(self, *, is_immutable: bool = False) -> None:
         """Test writing, reading and deleting, and mark the location as this tier's."""
         probe = f"objstore-probe-{new_id().hex}"
-        await self.put(probe, b"probe")
-        await self.delete(probe)
-        if not await self._run(lambda storage: storage.exists(self._marker)):
-            await self.put(self._marker, b"")
+        await self._run(lambda storage: _put(storage, probe, b"probe"))
+        try:
+            await self.delete(probe)
+        except TierUnavailable as error:
+            if not is_immutable:
+                hint = "A tier that refuses deletes must be declared immutable."
+                raise TierUnavailable(f"{error.message}. {hint}") from error
+        if not await self.has(self._marker, 0):
+            await self._run(lambda storage: _put(storage, self._marker, b""))
 
-    async def _run(self, operation: Callable[[Storage], T]) -> T:
+    async def _run(self, operation: Callable[[Storage], T], timeout_s: float | None = None) -> T:
         def borrow() -> T:
             try:
                 storage = self._idle.pop()
             except IndexError:
                 storage = self._open()
-            result = operation(storage)
+            try:
+                with getattr(storage, "interruptible", nullcontext)():
+                    result = operation(storage)
+            except BaseException:
+                with suppress(Exception):
+                    _if_supported(storage, "close")
+                raise
             self._idle.append(storage)
             return result
 
         try:
-            async with asyncio.timeout(TIMEOUT_S):
-                return await asyncio.wrap_future(self._threads.submit(borrow))
+            return await deadline.acall(
+                self._destination, borrow, timeout_s=timeout_s or SHORT_TIMEOUT_S
+            )
         except Exception as error:  # backends share no base class of errors
             metrics.tier_errors.add((self.name,))
             message = f"Remote tier {self.name} failed: {type(error).__name__}: {error}"
@@ -114,17 +175,28 @@ class RemoteTier:
             raise TierUnavailable(message) from error
 
     def _open(self) -> Storage:
-        kind = import_string(self._backend)
-        if not isinstance(kind, type) or not issubclass(kind, Storage) or kind is InMemoryStorage:
-            raise ImproperlyConfigured("The backend must be a persistent Django storage class.")
-        if issubclass(kind, FileSystemStorage) and not os.path.isabs(
-            self._options.get("location", "")
-        ):
-            raise ImproperlyConfigured("The option `location` must be an absolute path.")
-        storage = kind(**self._options)
-        if not getattr(storage, "bucket_name", True):
-            raise ImproperlyConfigured("The option `bucket_name` is required.")
-        return storage
+        storage: Any = open_storage(self._backend, self._options)
+        if hasattr(storage, "trusts_first_key"):
+            storage.trusts_first_key = self._host_key is None
+            storage.host_key = storage.host_key or self._host_key
+        opened: Storage = storage
+        return opened
+
+
+class _Upload(io.BytesIO):
+    """Reports progress as the backend takes the content."""
+
+    def read(self, size: int | None = -1) -> bytes:
+        before = self.tell()
+        piece = super().read(size)
+        if before // _PROGRESS_BYTES != self.tell() // _PROGRESS_BYTES:
+            deadline.progress()
+        return piece
+
+
+def _if_supported(storage: Storage, method: str, *arguments: str) -> None:
+    if hasattr(storage, method):
+        getattr(storage, method)(*arguments)
 
 
 def _header(name: str, content: bytes) -> bytes:
@@ -134,23 +206,32 @@ def _header(name: str, content: bytes) -> bytes:
 
 
 def _put(storage: Storage, name: str, content: bytes) -> None:
-    storage.save(name, ContentFile(_header(name, content) + content))
-    if isinstance(storage, FileSystemStorage):  # which does not sync
-        path = Path(storage.path(name))
-        for each in (path, path.parent, path.parent.parent):
-            descriptor = os.open(each, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
+    # Django would pick another name for a file that exists, and nothing would ever delete it.
+    if getattr(storage, "rewrites_in_place", False) or not storage.exists(name):
+        storage.save(name, File(_Upload(_header(name, content) + content), name))
     if _get(storage, name) != content:
         raise ValueError(f"{name} differs from what was written")
 
 
 def _get(storage: Storage, name: str) -> bytes:
+    blob = bytearray()
     with storage.open(name, "rb") as file:
-        blob: bytes = file.read(_HEADER_BYTES + CHUNK_BYTES)
-    content = blob[_HEADER_BYTES:]
+        while len(blob) <= _HEADER_BYTES + CHUNK_BYTES and (piece := file.read(_PROGRESS_BYTES)):
+            blob += piece
+            if len(blob) % _PROGRESS_BYTES < len(piece):
+                deadline.progress()
+    content = bytes(memoryview(blob)[_HEADER_BYTES:])
     if blob[:_HEADER_BYTES] != _header(name, content):
         raise ValueError(f"{name} does not match its checksum")
     return content
+
+
+def _delete(storage: Storage, name: str) -> None:
+    try:
+        storage.delete(name)
+    except Exception:
+        # Some backends refuse to delete what does not exist. Ours never do.
+        if getattr(storage, "rewrites_in_place", False) or storage.exists(name):
+            raise
+    if storage.exists(name):
+        raise OSError(f"{name} is still there after it was deleted")

@@ -35,7 +35,7 @@ async def request(store: Store, found: Found, days: int | None) -> bool:
         is_new = days is None or state.restored_until is None
         if days is None:
             state, event = state._replace(target=STANDARD), "restore_requested"
-        elif state.is_local:
+        elif moves.is_on_drives(version):
             state, event = state.restored_for(days), "restored"
         else:
             state, event = state._replace(restore_days=days), "restore_requested"

@@ -28,7 +28,7 @@ class Tiering(NamedTuple):
 
     @property
     def is_local(self) -> bool:
-        """Whether the drives hold the data."""
+        """Whether the drives hold the data for certain. A locked version may keep it as well."""
         return self.copy is None or self.restored_until is not None
 
     @property

@@ -10,21 +10,20 @@ from core.db.pools import MISC
 from core.errors import NotEnoughShards, TierUnavailable
 from core.io import progress
 from core.io.streams import PIECE
-from objects.metadata.found import VersionView, locations_of
+from objects.metadata.found import Found, VersionView, locations_of
 from objects.segments import Buffer, Located, Stream
 from objects.store import Store
 from objects.tiers import remote
+from objects.tiers.registered import open_tier
 
 _WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
-_COPY = """
-    SELECT c.chunk_bytes, t.name, t.backend, t.options
-    FROM remote_copy c, LATERAL (SELECT * FROM storage_class WHERE name = c.tier_id OFFSET 0) t
-    WHERE c.id = %s
-"""
+_COPY = "SELECT chunk_bytes, tier_id FROM remote_copy WHERE id = %s"
+# Makes `scrub_remote` take the copy in its next pass.
+_SUSPECT = "UPDATE remote_copy SET checked = 'epoch' WHERE id = %s AND problem = '' RETURNING id"
 
 
 class VersionStream:
-    __slots__ = ("_at", "_copy", "_source", "_stop", "_store", "_version")
+    __slots__ = ("_at", "_copy", "_source", "_stop", "_store", "_uses_tiers", "_version")
 
     def __init__(
         self,
@@ -33,10 +32,13 @@ class VersionStream:
         start: int,
         stop: int,
         locations: Sequence[Located],
+        *,
+        uses_tiers: bool = True,
     ) -> None:
+        self._uses_tiers = uses_tiers
         self._store, self._version, self._at, self._stop = store, version, start, stop
         # The remote copy being read, or None for the drives.
-        self._copy = None if locations else version.tiering.copy
+        self._copy = None if locations or not uses_tiers else version.tiering.copy
         self._source = self._open(locations)
 
     async def next(self) -> Buffer:
@@ -72,7 +74,7 @@ class VersionStream:
         if row is None:
             return False
         copy, locations = row
-        if copy != self._copy:
+        if copy != self._copy and self._uses_tiers:
             self._copy = copy
         elif locations and (self._copy or self._source is None):
             self._copy = None
@@ -96,7 +98,7 @@ class _RemoteStream:
             if row is None:
                 raise TierUnavailable("The remote copy no longer exists.")
             index, skip = divmod(self._at, row[0])
-            content = await remote.connect(*row[1:]).get(remote.blob_name(self._copy_id, index))
+            content = await self._get(row[1], index)
             progress.advance()
             self._chunk = memoryview(content)[skip : skip + self._stop - self._at]
             self._at += len(self._chunk)
@@ -105,3 +107,36 @@ class _RemoteStream:
 
     async def close(self) -> None:
         self._chunk, self._at = memoryview(b""), self._stop
+
+    async def _get(self, tier_name: str, index: int) -> bytes:
+        tier = await open_tier(self._store, tier_name)
+        try:
+            return await tier.get(remote.blob_name(self._copy_id, index))
+        except TierUnavailable as error:
+            if isinstance(error.__cause__, FileNotFoundError | ValueError):
+                await self._store.lanes.fetch_one(MISC, _SUSPECT, (self._copy_id,))
+            raise
+
+
+class StoredRange:
+    """A range of a version as it is stored, which takes no key, as the body of another write."""
+
+    def __init__(
+        self, store: Store, found: Found, start: int, stop: int, *, uses_tiers: bool = True
+    ) -> None:
+        version = found.version
+        assert version is not None
+        self.length: int | None = stop - start
+        self.trailer: dict[str, str] = {}
+        self._stream = None
+        if start < stop:
+            self._stream = VersionStream(
+                store, version, start, stop, version.locations, uses_tiers=uses_tiers
+            )
+
+    async def read(self) -> bytes:
+        return b"" if self._stream is None else bytes(await self._stream.next())
+
+    async def aclose(self) -> None:
+        if self._stream is not None:
+            await self._stream.close()

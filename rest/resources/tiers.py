@@ -8,24 +8,47 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.access.absence import absence_error
-from objects.tiers import control, restore
+from objects.tiers import control, report, restore
 from rest.fields import Key
 from rest.pagination import page_of
 from rest.router import route
-from rest.serializers import Shape
+from rest.serializers import Shape, Text
 from rest.views import ApiView, DataView, call
 
 
-class StorageClassChangeSerializer(Shape):
+class StorageClassSettingsSerializer(Shape):
     storage_policy = serializers.CharField(required=False, allow_blank=True, max_length=64)
     options = serializers.DictField(required=False, write_only=True, help_text="Of the backend.")
     read_through = serializers.BooleanField(required=False)
+    immutable = serializers.BooleanField(
+        required=False, help_text="The tier protects its data: locked versions need no local copy."
+    )
 
 
-class StorageClassSerializer(StorageClassChangeSerializer):
+class StorageClassChangeSerializer(StorageClassSettingsSerializer):
+    accept_missing = serializers.BooleanField(
+        required=False, help_text="Take the options although their location lacks data."
+    )
+
+
+class StorageClassSerializer(StorageClassSettingsSerializer):
     name = serializers.CharField(max_length=64)
     backend = serializers.CharField(required=False, allow_blank=True, max_length=200)
     coldness = serializers.IntegerField(required=False)
+
+
+class TierProblemSerializer(Shape):
+    kind = Text(help_text="damaged, undeleted, or the job type of a move that failed.")
+    tier = Text(allow_null=True)
+    bucket = Text(allow_null=True)
+    key = Text(allow_null=True)
+    version_id = Text()
+    since = serializers.DateTimeField(allow_null=True)
+    error = Text()
+
+
+class TierProblemQuery(Shape):
+    limit = serializers.IntegerField(default=100, min_value=1, max_value=1000)
 
 
 class ArchiveRestoreSerializer(Shape):
@@ -77,6 +100,16 @@ class StorageClassView(ApiView):
         """Remove an unused class."""
         control.remove(name, actor=self.identity.actor)
         return Response(status=204)
+
+
+@route("tier-problems")
+class TierProblemListView(ApiView):
+    @extend_schema(parameters=[TierProblemQuery], responses=page_of(TierProblemSerializer))
+    def get(self, request: Request) -> Response:
+        """List the first damaged remote copies, failed moves and copies that cannot be deleted."""
+        found = report.problems(**self.query(TierProblemQuery))
+        results = TierProblemSerializer(found, many=True).data
+        return Response({"results": results, "next_cursor": None})
 
 
 @route("buckets/<str:bucket>/archive/restore")

@@ -71,7 +71,8 @@ def _asked_for(call: Call) -> VersionView:
 def _answer(call: Call, version: VersionView) -> tuple[int, list[Header], ByteRange | None]:
     """Return status, headers and the range to send; None is the whole version."""
     headers = described(version, bucket_of(call))
-    kept = durability.of(call.found) if version.tiering.is_local else "remote"
+    is_on_drives = version.tiering.is_local or version.locations
+    kept = durability.of(call.found) if is_on_drives else "remote"
     headers.append((b"x-objstore-durability", kept.encode()))
     if version.is_latest:
         headers += expiration_header(call, version.size, version.tags, version.last_modified)

@@ -21,11 +21,10 @@ from objects.models import Version
 from replication.models import Link, Transfer
 from tests.rest.boto import boto_client, read, refused, upload_parts
 from tests.rest.replicating import link, run
-from tests.rest.tiered import Tiered
+from tests.rest.tiered import Tiered, finish
 from tests.support.commands import run_json
 from tests.support.work import perform
 from workers.reencode import reencode
-from workers.restore import restore
 
 MARK = b"<plaintext marker>"
 
@@ -339,7 +338,7 @@ def test_tiers_move_ciphertext_without_the_key(api, s3, tmp_path, small_parts):
     tiered.move_all(tiered.cold)
     assert [MARK in blob.read_bytes() for blob in tiered.blobs()] == [False]
     s3.restore_object(Bucket=tiered.bucket, Key="k", RestoreRequest={"Days": 1})
-    perform(restore)
+    finish("restore")
     assert read(s3, tiered.bucket, "k", **CUSTOMER) == content
 
 

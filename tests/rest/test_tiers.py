@@ -10,47 +10,29 @@ from django.db.models import F
 from django.db.models.functions import Now
 
 from buckets.models import StorageClass
-from core.config import override
-from core.errors import OperationAborted
 from core.io import bridge
 from core.names import new_id
-from django_common import statements
 from objects import blocking
 from objects.models import RemoteCopy, Version
 from objects.services import read
-from objects.services.copy import Copied
 from objects.tiers import copies, moves, remote
 from storage_nodes.models import Drive, Node, Zone
 from tests.rest.boto import boto_client, refused
-from tests.rest.tiered import CONTENT, Tiered
+from tests.rest.tiered import CONTENT, RESTORE, Tiered, collect, finish, run_pass
 from tests.support.commands import run_json
 from tests.support.namespace import drained
 from tests.support.repository import REPOSITORY
 from tests.support.work import perform
-from workers.collect_remote import collect_remote
 from workers.lifecycle import lifecycle
 from workers.reencode import reencode
-from workers.restore import restore
-from workers.transition import transition
-
-RESTORE = b"<RestoreRequest><Days>2</Days></RestoreRequest>"
 
 
 @pytest.fixture
 def tiered(api, tmp_path, monkeypatch):
     monkeypatch.setattr(remote, "CHUNK_BYTES", 500_000)
-    return Tiered(api, tmp_path / "tier")
-
-
-def collect(journaled=True):
-    statements.changed("DELETE FROM journal_state")
-    statements.changed(
-        "INSERT INTO journal_state (lineage, origin, number, snapshot, xid)"
-        " VALUES (gen_random_uuid(), journal_origin(), 1, 1, %s::text::xid8)",
-        2**62 if journaled else 0,
-    )
-    with override(jobs={"grace_s": 0.0}):
-        perform(collect_remote)
+    made = Tiered(api, tmp_path / "tier")
+    yield made
+    made.forget()
 
 
 @pytest.mark.parametrize("size", [0, 10, len(CONTENT)])
@@ -70,14 +52,14 @@ def test_an_archived_object_is_readable_only_while_restored(tiered, size):
     tiered.s3("POST", "a?restore", RESTORE, expect=409)
     assert tiered.head("a")["x-amz-restore"] == 'ongoing-request="true"'
 
-    perform(restore)
-    perform(restore)
+    finish("restore")
+    finish("restore")
     assert tiered.s3("GET", "a").body == CONTENT[:size]
     assert tiered.head("a")["x-amz-restore"].endswith('00:00:00 GMT"')
     tiered.s3("POST", "a?restore", RESTORE, expect=200)
 
     tiered.versions.update(tiering=tiered.versions.get().tiering | {"restored_until": 1})
-    perform(restore)
+    finish("restore")
     tiered.s3("GET", "a", expect=403)
     assert tiered.policies("a") == set()
     restores = [f"s3:ObjectRestore:{name}" for name in ("Post", "Completed", "Delete")]
@@ -85,7 +67,7 @@ def test_an_archived_object_is_readable_only_while_restored(tiered, size):
 
     url = f"buckets/{tiered.bucket}/archive/restore"
     tiered.api.post(url, {"key": "a", "days": None}, expect=202)
-    perform(transition)
+    finish("transition")
     collect()
     assert (tiered.s3("GET", "a").body, tiered.blobs()) == (CONTENT[:size], [])
 
@@ -105,8 +87,9 @@ def test_the_coldest_due_transition_applies_and_expiry_wins(tiered):
         (tiered.warm, ["07"]),
         ("STANDARD_IA", ["03"]),
     ]
-    for job in (lifecycle, transition) * 2:
-        perform(job)
+    for _ in range(2):
+        perform(lifecycle)
+        finish("transition")
     assert [one.storage_class for one in tiered.versions] == ["STANDARD", *steps]
     assert [tiered.policies(key) for key in ("03", "07", "12")] == [{"ec-6-3"}, {"rep-2"}, set()]
     for name in ("UNKNOWN", "STANDARD", "ONEZONE_IA"):
@@ -151,12 +134,12 @@ def test_noncurrent_versions_move_and_come_back_after_a_restore(tiered, versione
     tiered.put("a", content=b"new")
     tiered.rules({"noncurrent_transitions": [{"storage_class": tiered.cold, "days": 0}]})
     perform(lifecycle)
-    perform(transition)
+    finish("transition")
 
     assert Version.objects.get(storage_class=tiered.cold).id.hex == old["version_id"]
     tiered.api.post(f"buckets/{versioned}/versions/restore", old, expect=403)
     tiered.s3("POST", f"a?restore&versionId={old['version_id']}", RESTORE, expect=202)
-    perform(restore)
+    finish("restore")
     tiered.api.post(f"buckets/{versioned}/versions/restore", old, expect=200)
     assert tiered.s3("GET", "a").body == CONTENT
 
@@ -175,7 +158,7 @@ def test_read_through_serves_ranges_and_copies_but_never_damage(tiered):
     tiered.s3("POST", upload, f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>".encode())
     item = {"bucket": tiered.bucket, "key": "a", "dest_key": "moved"}
     tiered.api.post("batch", {"operation": "move", "operations": [item]}, expect=200)
-    perform(transition)
+    finish("transition")
     collect()
 
     assert (tiered.policies("copy"), tiered.policies("parts")) == ({"rep-2"}, set())
@@ -194,18 +177,18 @@ def test_a_read_in_flight_follows_the_data(tiered, site, monkeypatch):
         return lambda: first + bridge.run(drained(reading))
 
     tiered.put("a")
-    stale, finish = tiered.look("a").version, begin()
+    stale, rest = tiered.look("a").version, begin()
     tiered.move_all(tiered.cold)
     with monkeypatch.context() as patch:
         patch.setattr(site.store.segments, "_bytes", {})
-        assert finish() == CONTENT
+        assert rest() == CONTENT
         assert blocking.call(read.read_whole, stale, 5, 9) == CONTENT[5:9]
 
-    finish = begin()
+    rest = begin()
     tiered.s3("POST", "a?restore", b"<RestoreRequest/>", expect=202)
-    perform(transition)
+    finish("transition")
     collect()
-    assert (tiered.blobs(), finish()) == ([], CONTENT)
+    assert (tiered.blobs(), rest()) == ([], CONTENT)
 
 
 def test_blobs_go_only_once_the_journal_has_the_deletion(tiered, operator):
@@ -231,34 +214,34 @@ def test_a_faulty_tier_loses_nothing_and_blocks_no_other_move(tiered, monkeypatc
     save = FileSystemStorage.save
     with monkeypatch.context() as patch:
         patch.setattr(FileSystemStorage, "save", lambda s, name, _: save(s, name, ContentFile(b"")))
-        with pytest.raises(OperationAborted, match="checksum"):
-            tiered.move_all(tiered.warm)
+        tiered.rules({"transitions": [{"storage_class": tiered.warm, "days": 0}]})
+        perform(lifecycle)
+        assert "checksum" in run_pass("transition")
     unmounted = tiered.path.rename(tiered.path.with_name("away"))
-    with pytest.raises(OperationAborted, match="FileNotFound"):
-        perform(transition)
+    assert "FileNotFound" in run_pass("transition")
     collect()
     assert (tiered.policies("a"), tiered.policies("b")) == ({"ec-6-3"}, {"rep-2"})
 
     unmounted.rename(tiered.path)
-    perform(transition)
+    finish("transition")
     collect()
     assert len(tiered.blobs()) == 3
 
 
-def test_an_overtaken_or_abandoned_move_leaves_no_blobs(tiered, site):
+def test_an_overtaken_or_abandoned_move_leaves_no_blobs(tiered, monkeypatch):
+    monkeypatch.setattr(copies, "STEP_S", 60)
+    tiered.put("a", tiered.cold, b"small")
+    found = tiered.look("a")
+    copy = blocking.call(copies.write_step, found, tiered.cold)
+    collect()
+    assert len(tiered.blobs()) == 1
+    RemoteCopy.objects.filter(id=copy.id).update(changed=F("changed") - timedelta(hours=2))
+    collect()
+    late = moves.Placement(tiered.cold, "ec-6-3", moves.Tiering(copy=str(copy.id)))
+    assert not blocking.call(moves.commit, found, late, None, drops_local=True)
+
     tiered.put("a", tiered.cold)
     found = tiered.look("a")
-    body = Copied(site.store, found, 0, len(CONTENT))
-    stalled = copies.written(site.store, tiered.cold, found.version, body)
-    copy_id = bridge.run(stalled.__aenter__())
-    collect()
-    assert len(tiered.blobs()) == 3
-    RemoteCopy.objects.filter(id=copy_id).update(changed=F("changed") - timedelta(hours=2))
-    collect()
-    late = moves.Placement(tiered.cold, "ec-6-3", moves.Tiering(copy=copy_id))
-    assert not blocking.call(moves.commit, found, late, None)
-    bridge.run(stalled.__aexit__(None, None, None))
-
     tiered.put("a", content=b"new")
     assert not blocking.call(moves.transition, found)
     collect()

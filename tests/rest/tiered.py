@@ -3,19 +3,61 @@
 import json
 import random
 
+from django.db.models.functions import Now
+
+from core.config import override
 from core.io import bridge
 from core.names import random_hex
 from django_common import statements
 from events.records import event_name
+from jobs import passes
+from jobs.models import FAILED, Job
 from journal.changes import ObjectChange
 from objects.metadata.found import Question
-from objects.models import Version
+from objects.models import RemoteCopy, Transfer, Version
 from tests.support.commands import run_json
 from tests.support.work import perform
 from workers.lifecycle import lifecycle
-from workers.transition import transition
+from workers.runner import run_job
 
 CONTENT = random.Random(1).randbytes(1_200_000)
+RESTORE = b"<RestoreRequest><Days>2</Days></RestoreRequest>"
+
+
+def run_pass(family):
+    """`jobs run FAMILY --wait` without a dispatcher, and without retries; returns the error."""
+    jobs = Job.objects.filter(family=family)
+    jobs.delete()
+    job = passes.start(family, "test")
+    while (ended := run_due(job)) not in ("done", "failed"):
+        for lane in jobs.exclude(subject="").exclude(state=FAILED).filter(attempts=0):
+            run_due(lane)
+    return jobs.get(id=job.id).last_error if ended == "failed" else ""
+
+
+def run_due(job, pace=None):
+    Job.objects.filter(id=job.id).update(run_at=Now())
+    return run_job(job.id, pace)
+
+
+def finish(*families):
+    for family in families:
+        assert run_pass(family) == ""
+
+
+def mark_journaled(journaled=True):
+    statements.changed("DELETE FROM journal_state")
+    statements.changed(
+        "INSERT INTO journal_state (lineage, origin, number, snapshot, xid)"
+        " VALUES (gen_random_uuid(), journal_origin(), 1, 1, %s::text::xid8)",
+        2**62 if journaled else 0,
+    )
+
+
+def collect(journaled=True, trash_s=0.0):
+    mark_journaled(journaled)
+    with override(jobs={"grace_s": 0.0, "trash_s": trash_s}):
+        return run_pass("collect_remote")
 
 
 class Tiered:
@@ -42,7 +84,10 @@ class Tiered:
 
     def archive(self, key, content=CONTENT):
         self.put(key, self.cold, content)
-        perform(transition)
+        finish("transition")
+
+    def restore(self, key):
+        self.s3("POST", f"{key}?restore", RESTORE, expect=202)
 
     def head(self, key):
         return self.api.head(f"buckets/{self.bucket}/objects/{key}", expect=200).headers
@@ -53,10 +98,16 @@ class Tiered:
     def move_all(self, storage_class):
         self.rules({"transitions": [{"storage_class": storage_class, "days": 0}]})
         perform(lifecycle)
-        perform(transition)
+        finish("transition")
 
     def look(self, key):
         return bridge.run(self.api.site.store.look(Question(None, self.bucket, key, None, True)))
+
+    def forget(self):
+        """Leave the jobs of later tests nothing to do for this bucket."""
+        self.versions.update(tiering=None)
+        RemoteCopy.objects.all().delete()
+        Transfer.objects.all().delete()
 
     def policies(self, key):
         return {one.policy for one in self.look(key).version.locations}

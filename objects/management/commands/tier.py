@@ -1,4 +1,4 @@
-"""`objstore tier add|set|remove|list|reencode|pin|unpin`."""
+"""`objstore tier add|set|remove|list|problems|reencode|pin|unpin`."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from django.core.management.base import CommandError
 from tqdm import tqdm
 
 from buckets.models import StorageClass
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from django_common.commands import ACTOR, Answer, NounCommand, Options, number
 from jobs import passes
 from jobs.models import Job, JobDone
-from objects.tiers import control
-from objects.tiers.remote import BACKENDS
+from objects.tiers import control, report
+from objects.tiers.backends.opening import BACKENDS
 from tenants import accounts
 
 
@@ -26,7 +26,13 @@ class Command(NounCommand):
         add = self.verb("add", self.add, "Map a storage class to a policy or a remote backend.")
         add.add_argument("--backend", default="", help=f"{', '.join(BACKENDS)}, or a dotted path.")
         add.add_argument("--coldness", type=int, help="Transitions only lead to colder classes.")
-        for verb in (add, self.verb("set", self.set, "Change a class; options are all replaced.")):
+        change = self.verb("set", self.set, "Change a class; options are all replaced.")
+        change.add_argument(
+            "--accept-missing",
+            action="store_true",
+            help="Take a location that lacks data, and repair what the drives still hold.",
+        )
+        for verb in (add, change):
             verb.add_argument("name", metavar="CLASS")
             verb.add_argument("--storage-policy", default="", help="As in ec-8-4@cold.")
             verb.add_argument("--option", action="append", default=[], metavar="NAME=VALUE")
@@ -34,8 +40,15 @@ class Command(NounCommand):
                 "--options-file", type=Path, help="A JSON object; use it for secrets."
             )
             verb.add_argument("--read-through", action=BooleanOptionalAction)
+            verb.add_argument(
+                "--immutable",
+                action=BooleanOptionalAction,
+                help="The tier protects its data, so locked versions need no local copy.",
+            )
         self.verb("remove", self.remove, "Remove an unused class.").add_argument("name")
         self.verb("list", self.list, "List the storage classes from hot to cold.")
+        problems = self.verb("problems", self.problems, "List damaged copies and failed moves.")
+        problems.add_argument("--limit", type=number(1, 100_000, int), default=100)
         reencode = self.verb("reencode", self.reencode, "Rewrite a bucket under its policy.")
         reencode.add_argument("bucket")
         reencode.add_argument("--storage-policy", help="Set this policy first.")
@@ -47,11 +60,12 @@ class Command(NounCommand):
 
     def add(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("name", "storage_policy", "backend", "coldness")}
-        given["read_through"] = bool(options["read_through"])
+        given |= {name: bool(options[name]) for name in ("read_through", "immutable")}
         return _line(control.add(**given, options=_backend_options(options), actor=ACTOR))
 
     def set(self, options: Options) -> Answer:
-        given = {name: options[name] for name in ("name", "storage_policy", "read_through")}
+        names = ("name", "storage_policy", "read_through", "immutable", "accept_missing")
+        given = {name: options[name] for name in names}
         return _line(control.update(**given, options=_backend_options(options), actor=ACTOR))
 
     def remove(self, options: Options) -> Answer:
@@ -60,6 +74,9 @@ class Command(NounCommand):
 
     def list(self, options: Options) -> Answer:
         return [_line(row) for row in control.listing()]
+
+    def problems(self, options: Options) -> Answer:
+        return report.problems(options["limit"])
 
     def reencode(self, options: Options) -> Answer:
         job = control.reencode(options["bucket"], options["storage_policy"], actor=ACTOR)
@@ -80,7 +97,7 @@ class Command(NounCommand):
 
 
 def _line(row: StorageClass) -> dict[str, Any]:
-    columns = ("name", "coldness", "storage_policy", "backend", "read_through")
+    columns = ("name", "coldness", "storage_policy", "backend", "read_through", "immutable")
     return {name: getattr(row, name) for name in columns}
 
 

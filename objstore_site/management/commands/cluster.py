@@ -1,14 +1,18 @@
 """`manage.py cluster`: the storage commands, and those that set up hosts."""
 
 import socket
-from typing import Any
+from dataclasses import asdict
+from typing import Any, cast
 
 from django.core.management.base import CommandError
 
 from core.config import config
 from django_common.commands import ACTOR, Answer, Options
+from objects.tiers import verification
+from objects.tiers.registered import remote_names
 from objstore_site.hosts import joining, membership
 from objstore_site.local.complaint import Complaint
+from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.management.commands import cluster
 from storage_nodes.models import Node
 from tenants import audit
@@ -19,6 +23,9 @@ class Command(cluster.Command):
 
     def verbs(self) -> None:
         super().verbs()
+        remote = self._verbs.choices["verify"].add_mutually_exclusive_group()
+        remote.add_argument("--tier", metavar="CLASS", help="verify only this remote tier")
+        remote.add_argument("--no-remote", action="store_true", help="do not read remote tiers")
         init = self.verb("init", self.init, "Make this host the first of a cluster.")
         init.add_argument("--tls", action="store_true", help="encrypt all traffic between hosts")
         self.verb("token", self.token, "Print a token with which one host can join in 30 minutes.")
@@ -42,6 +49,31 @@ class Command(cluster.Command):
             super().handle(*args, **options)
         except (Complaint, OSError) as error:
             raise CommandError(str(error)) from None
+
+    def verify(self, options: Options) -> Answer:
+        """The drives, and then the remote tiers."""
+        tiers, is_partial = remote_names(), options["drive"] or options["segment"]
+        found: dict[str, Any] = {"whole": True}
+        if options["tier"] is None:
+            if is_partial or options["no_remote"] or not tiers:
+                return super().verify(options)
+            found = cast(dict[str, Any], super().verify({**options, "json": True}))
+        elif is_partial:
+            raise CommandError("--tier cannot be combined with --drive or --segment.")
+        elif options["tier"].upper() not in tiers:
+            raise CommandError(f"There is no remote tier {options['tier']}.")
+        remote = verification.verify(
+            [options["tier"].upper()] if options["tier"] else tiers,
+            repair=not options["no_repair"],
+            bytes_per_s=options["rate"] and options["rate"] * 1e6,
+        )
+        if not remote.is_whole:
+            self._verdict = f"{self._verdict} {remote.verdict()}".strip()
+        found |= {"whole": found["whole"] and remote.is_whole, "remote": asdict(remote)}
+        if options["json"]:
+            return found
+        drives = [] if options["tier"] else [verify_text.page(found)]
+        return "\n".join(remote.lines() + drives)
 
     def init(self, options: Options) -> Answer:
         joining.init(config(), options["address"], options["zone"], use_tls=options["tls"])

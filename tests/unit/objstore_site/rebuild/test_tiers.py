@@ -1,6 +1,6 @@
 """Moves, remote copies and restores survive a rebuild."""
 
-from objects.tiers import control, moves, restore
+from objects.tiers import control, moves, remote, restore
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
 
@@ -31,4 +31,30 @@ def test_every_stage_of_tiering_is_rebuilt(source, tmp_path):
     copy_changes()
 
     assert source.rebuild().unknown_kinds == {}
+    source.check()
+
+
+def test_a_restore_in_steps_that_a_snapshot_cut_through_is_rebuilt_whole(
+    source, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(remote, "CHUNK_BYTES", 100)
+    monkeypatch.setattr(moves, "STEP_CHUNKS", 1)
+    options = {"location": str(tmp_path / "tier")}
+    control.add("GLACIER", backend="filesystem", options=options, actor="test")
+    space = source.bucket("")
+
+    def step(move, key, *arguments):
+        return source.run(move(space.store, source.do(space, "look", key), *arguments))
+
+    source.run(space.put("key", bytes(range(250)) * 2, storage_class="GLACIER"))
+    while step(moves.transition, "key") is moves.Result.UNFINISHED:
+        pass
+    step(restore.request, "key", 1)
+    assert step(moves.update_restore, "key") is moves.Result.UNFINISHED
+    take_snapshot()
+    while step(moves.update_restore, "key") is moves.Result.UNFINISHED:
+        pass
+    copy_changes()
+
+    assert source.rebuild().not_placed == {}
     source.check()

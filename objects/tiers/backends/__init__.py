@@ -1,0 +1,1 @@
+"""Django storage classes, adjusted to what a remote tier needs from them."""

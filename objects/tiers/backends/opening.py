@@ -1,0 +1,49 @@
+"""Choosing and opening the storage class of a tier."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import Any
+
+from django.core.exceptions import ImproperlyConfigured
+from django.core.files.storage import FileSystemStorage, InMemoryStorage, Storage
+from django.utils.module_loading import import_string
+
+BACKENDS = {
+    "filesystem": "django.core.files.storage.FileSystemStorage",
+    "s3": "storages.backends.s3.S3Storage",
+    "azure": "storages.backends.azure_storage.AzureStorage",
+    "gcs": "storages.backends.gcloud.GoogleCloudStorage",
+    "sftp": "storages.backends.sftpstorage.SFTPStorage",
+}
+# Imported on demand, because paramiko is optional and boto3 is slow to load.
+_ADJUSTED = {
+    "FileSystemStorage": "objects.tiers.backends.filesystem.PrivateFileSystemStorage",
+    "S3Storage": "objects.tiers.backends.s3.TierS3Storage",
+    "SFTPStorage": "objects.tiers.backends.sftp.TierSFTPStorage",
+}
+
+
+def open_storage(backend: str, options: Mapping[str, Any]) -> Storage:
+    """An instance of a backend, given by its short name or its dotted path."""
+    kind = import_string(BACKENDS.get(backend, backend))
+    if not isinstance(kind, type) or not issubclass(kind, Storage) or kind is InMemoryStorage:
+        raise ImproperlyConfigured("The backend must be a persistent Django storage class.")
+    if issubclass(kind, FileSystemStorage) and not os.path.isabs(options.get("location", "")):
+        raise ImproperlyConfigured("The option `location` must be an absolute path.")
+    storage = _adjusted(kind)(**options)
+    if not getattr(storage, "bucket_name", True):
+        raise ImproperlyConfigured("The option `bucket_name` is required.")
+    return storage
+
+
+def _adjusted(kind: type[Storage]) -> type[Storage]:
+    """An operator's own subclass keeps its overrides, and inherits ours for the rest."""
+    for base in kind.__mro__:
+        if base.__name__ in _ADJUSTED and base.__module__.startswith(("django.", "storages.")):
+            ours: type[Storage] = import_string(_ADJUSTED[base.__name__])
+            if issubclass(kind, ours):
+                return kind
+            return ours if kind is base else type(kind.__name__, (kind, ours), {})
+    return kind
