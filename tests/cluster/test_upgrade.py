@@ -6,29 +6,19 @@
 import hashlib
 import json
 import shutil
-import tarfile
-import tempfile
-from contextlib import contextmanager
-from pathlib import Path
 
 import psycopg
 import pytest
 from botocore import UNSIGNED
-from botocore.exceptions import ClientError
 
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
 from tests.s3.accounts import client_for, patient_client
-from tests.support.local_store import SMALL, LocalStore, wait_for
-from tests.support.repository import REPOSITORY
+from tests.support.golden import JOURNALED, rebuild, refused, restore_database, unpacked
+from tests.support.local_store import SMALL, wait_for
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
 
 # The archive's open upload gets older every day.
 SETTINGS = SMALL | {"OBJSTORE_JOBS_UPLOAD_TTL_S": str(50 * 365 * 86_400)}
-JOURNALED = """
-SELECT FROM journal_state s WHERE snapshot IS NOT NULL AND origin = journal_origin()
-   AND NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id) > (s.xid, s.id))
-"""
 CONSOLE_USER = """
 from django.contrib.auth.models import User
 user = User.objects.get(username="auditor")
@@ -36,20 +26,10 @@ print(user.check_password("golden-password"), *sorted(user.get_all_permissions()
 """
 
 
-@pytest.fixture(params=["0.1.0"])
-def store(request):
-    with tempfile.TemporaryDirectory(prefix="objstore-test-") as directory:
-        home = Path(directory)
-        home.chmod(0o755)
-        archive = REPOSITORY / "tests" / "golden" / f"store-{request.param}.tar.xz"
-        with tarfile.open(archive) as tar:
-            tar.extraction_filter = getattr(tarfile, "data_filter", None)
-            tar.extractall(home)
-        unpacked = LocalStore(home, SETTINGS)
-        try:
-            yield unpacked
-        finally:
-            unpacked.kill_everything()
+@pytest.fixture
+def store():
+    with unpacked("0.1.0", SETTINGS) as store:
+        yield store
 
 
 def test_it_opens_after_an_upgrade_and_its_console_users_then_survive_a_rebuild(store):
@@ -75,31 +55,6 @@ def test_it_is_rebuilt_from_its_drives_alone(store):
 
     check_contents(store)
     check_writes(store)
-
-
-def restore_database(home):
-    postgres = EmbeddedPostgres(home / "postgresql", home / "restore", log=home / "restore.log")
-    postgres.start()
-    try:
-        create_database(postgres.url("postgres"), "objstore")
-        with psycopg.connect(postgres.url()) as database:
-            database.execute((home / "database.sql").read_bytes())
-    finally:
-        postgres.stop()
-
-
-def rebuild(store):
-    report = store.manage_json("rebuild")
-    for problem in ("gaps", "not_placed", "unknown_kinds", "segments_lost", "shards_damaged"):
-        assert not report[problem], problem
-    store.start()
-
-
-@contextmanager
-def refused():
-    with pytest.raises(ClientError) as raised:
-        yield
-    assert raised.value.response["ResponseMetadata"]["HTTPStatusCode"] == 403
 
 
 def check_contents(store):

@@ -1,0 +1,59 @@
+"""Opening the stores that earlier releases wrote, which `tests/golden` keeps as archives."""
+
+import tarfile
+import tempfile
+from contextlib import contextmanager
+from pathlib import Path
+
+import psycopg
+import pytest
+from botocore.exceptions import ClientError
+
+from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from tests.support.local_store import LocalStore
+from tests.support.repository import REPOSITORY
+
+JOURNALED = """
+SELECT FROM journal_state s WHERE snapshot IS NOT NULL AND origin = journal_origin()
+   AND NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id) > (s.xid, s.id))
+"""
+
+
+@contextmanager
+def unpacked(release, settings):
+    with tempfile.TemporaryDirectory(prefix="objstore-test-") as directory:
+        home = Path(directory)
+        home.chmod(0o755)
+        with tarfile.open(REPOSITORY / "tests" / "golden" / f"store-{release}.tar.xz") as tar:
+            tar.extraction_filter = getattr(tarfile, "data_filter", None)
+            tar.extractall(home)
+        store = LocalStore(home, settings)
+        try:
+            yield store
+        finally:
+            store.kill_everything()
+
+
+def restore_database(home):
+    postgres = EmbeddedPostgres(home / "postgresql", home / "restore", log=home / "restore.log")
+    postgres.start()
+    try:
+        create_database(postgres.url("postgres"), "objstore")
+        with psycopg.connect(postgres.url()) as database:
+            database.execute((home / "database.sql").read_bytes())
+    finally:
+        postgres.stop()
+
+
+def rebuild(store):
+    report = store.manage_json("rebuild")
+    for problem in ("gaps", "not_placed", "unknown_kinds", "segments_lost", "shards_damaged"):
+        assert not report[problem], problem
+    store.start()
+
+
+@contextmanager
+def refused():
+    with pytest.raises(ClientError) as raised:
+        yield
+    assert raised.value.response["ResponseMetadata"]["HTTPStatusCode"] == 403
