@@ -2,6 +2,7 @@
 
 import pytest
 
+from django_common import statements
 from jobs import control
 from jobs.catalogue import DRAIN
 from jobs.enqueue import enqueue
@@ -13,7 +14,12 @@ from workers.beat import queue_due
 from workers.runner import run_job
 
 
-@pytest.mark.parametrize("save", [copy_changes, take_snapshot])
+def as_an_earlier_release():
+    statements.changed("DELETE FROM change WHERE body ->> 'table' = 'job_family'")
+    copy_changes()
+
+
+@pytest.mark.parametrize("save", [copy_changes, take_snapshot, as_an_earlier_release])
 def test_pauses_and_settings_survive(source, save):
     control.pause_family("lifecycle")
     control.pause_family("scrub")
