@@ -100,6 +100,7 @@ services:
 
   gateway:
     <<: *store
+    depends_on: &after-journal [worker-journal]
     command: ["python", "-m", "objstore_site.serve", "gateway", "--with-metrics"]
     ports: ["127.0.0.1:${OBJSTORE_S3_PORT:-9000}:9000"]
     healthcheck:
@@ -109,6 +110,7 @@ services:
 
   console:
     <<: *store
+    depends_on: *after-journal
     command: ["python", "-m", "objstore_site.serve", "console", "--with-metrics"]
     environment:
       <<: *environment
@@ -121,14 +123,18 @@ services:
 
   worker:
     <<: *store
+    depends_on: *after-journal
     command: ["python", "-m", "objstore_site.serve", "worker", "--pool", "storage", "--with-metrics"]
 
   worker-external:
     <<: *store
+    depends_on: *after-journal
     command: ["python", "-m", "objstore_site.serve", "worker", "--pool", "external", "--with-metrics"]
 
+  # Compose stops in the reverse order: this one flushes the journal after the last write, while the nodes still run.
   worker-journal:
     <<: *store
+    depends_on: [node-1, node-2, node-3]
     command: ["python", "-m", "objstore_site.serve", "worker", "--queues", "journal", "--concurrency", "2", "--with-metrics"]
 
   beat:
