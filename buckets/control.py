@@ -25,6 +25,7 @@ from buckets.models import (
     BucketDocument,
 )
 from buckets.values import BucketEntry, BucketView
+from core import clock
 from core.config import config
 from core.errors import (
     BucketAlreadyExists,
@@ -36,10 +37,15 @@ from core.errors import (
     TooManyBuckets,
 )
 from core.names import check_bucket_name
+from jobs.catalogue import DEFAULT_POLICY
+from jobs.enqueue import enqueue
 from kms import control as kms
 from storage_nodes.cluster import default_policy, groups
 from storage_nodes.policy import policy
 from tenants import audit, limits
+
+# In place of a storage policy: the bucket follows the store's default.
+FOLLOW_DEFAULT = "default"
 
 
 def create(
@@ -58,8 +64,7 @@ def create(
     `BucketAlreadyOwnedByYou` when something does, `BucketAlreadyExists` when another has the name.
     """
     check_bucket_name(name)
-    if storage_policy:
-        groups.existing(policy(storage_policy).group)
+    storage_policy = _own_policy(storage_policy)
     settings = {
         "region": region,
         "storage_policy": storage_policy or default_policy.current(),
@@ -73,6 +78,7 @@ def create(
                 tenant_id=tenant_id,
                 name=name,
                 versioning=ENABLED if object_lock else "",
+                follows_default=not storage_policy,
                 **settings,
             )
             _check_number(tenant_id)
@@ -151,16 +157,21 @@ def set_durability(
 ) -> None:
     """How what is written from now on is kept; what is there stays as it is.
 
+    The policy `default` makes the bucket follow the store's default, and any other ends that.
     `InvalidArgument` when there can be no such policy.
     """
-    if storage_policy:
-        groups.existing(policy(storage_policy).group)
-    settings = {"storage_policy": storage_policy and policy(storage_policy).name, "ack": ack}
+    own = _own_policy(storage_policy)
+    settings = {"storage_policy": storage_policy and (own or default_policy.current()), "ack": ack}
     changed = {name: value for name, value in settings.items() if value}
     with locked(bucket_id) as bucket:
         for name, value in changed.items():
             setattr(bucket, name, value)
-        bucket.save(update_fields=list(changed))
+        if storage_policy:
+            bucket.follows_default = not own
+            bucket.policy_changed = None if own else clock.now()
+            if not own:
+                enqueue(DEFAULT_POLICY, detail={"full": True})
+        bucket.save(update_fields=[*changed, "follows_default", "policy_changed"])
         audit.record(actor, "bucket.durability", bucket.name, tenant_id=bucket.tenant_id, **changed)
 
 
@@ -245,6 +256,14 @@ def locked(bucket_id: UUID) -> Iterator[Bucket]:
         if bucket is None:
             raise NoSuchBucket()
         yield bucket
+
+
+def _own_policy(text: str | None) -> str | None:
+    """The policy's normal name; None if there is none or it stands for the default."""
+    if not text or text.strip().lower() == FOLLOW_DEFAULT:
+        return None
+    groups.existing(policy(text).group)
+    return policy(text).name
 
 
 def _existing(

@@ -58,6 +58,16 @@ class Bucket(models.Model):
         blank=True,
     )
     storage_policy = models.TextField(default="ec-6-3")
+    follows_default = models.BooleanField(
+        null=True,
+        blank=True,
+        help_text="Whether its policy changes with the store's default. Empty: not decided yet.",
+    )
+    policy_changed = models.DateTimeField(
+        null=True,
+        blank=True,
+        help_text="When it last followed the default; empty once no data awaits re-encoding.",
+    )
     ack = models.TextField(choices=[(FAST, FAST), (STRICT, STRICT)], default=FAST)
     object_lock = models.BooleanField(default=False)
     # The defaults differ: only rows of a release that did not enforce ACLs lack this column.

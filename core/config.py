@@ -161,7 +161,7 @@ class Nodes:
 @dataclass(frozen=True, kw_only=True)
 class Coding:
     """Storage policies and erasure coding."""
-    default_policy: str = setting("ec-6-3", "Storage policy of new buckets. If unset, a store created with fewer than nine drives uses one that fits them.", kind=str.lower)
+    default_policy: str = setting("ec-6-3", "Storage policy of new buckets. If unset, the database holds it, and it is chosen to fit the drives until an operator sets it.", kind=str.lower)
     inline_from: int = setting("8MiB", "Minimum size at which an upload is erasure-coded inline instead of packed first; `never` packs all, `0` packs none.", kind=text.size_or_never)
     cell_size: int = setting("128KiB", "Stripe cell size per drive.", kind=text.size_within("4KiB", "4MiB", step="4KiB"))
     segment_size: int = setting("64MiB", "Maximum segment size.", kind=text.size_within("1MiB", "1GiB", step="4KiB"))

@@ -159,6 +159,12 @@ REENCODE = Family(
     subject="bucket",
     slice_s=3.0,
 )
+DEFAULT_POLICY = Family(
+    name="default_policy",
+    does="Fits the default storage policy to the drives, and moves the buckets that follow it.",
+    every_s=300,
+    slice_s=3.0,
+)
 REWRAP = Family(
     name="rewrap",
     does="Wraps the data keys of encrypted objects with the newest version of a KMS key.",

@@ -176,6 +176,6 @@ class RetiredLayoutAdmin(LongList):
 
 @admin.register(DefaultPolicy)
 class DefaultPolicyAdmin(ReadOnlyAdmin):
-    """What new buckets get unless `OBJSTORE_CODING_DEFAULT_POLICY` is set."""
+    """What new buckets get; `objstore cluster default-policy` changes it."""
 
-    list_display = search_fields = ("policy",)
+    list_display = search_fields = ("policy", "source")

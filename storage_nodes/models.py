@@ -4,6 +4,7 @@ Here: what an operator declares (zone, weight, draining) and what health observe
 Not here: segments and shards (`segment_models`, read and written by SQL only).
 """
 
+from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 
@@ -121,10 +122,21 @@ class Drive(models.Model):
 
 
 class DefaultPolicy(models.Model):
-    """The storage policy chosen when a store with few drives was created. At most one row."""
+    """The storage policy of new buckets. At most one row."""
+
+    class Source(models.TextChoices):
+        AUTOMATIC = "automatic"
+        OPERATOR = "operator"
+        SETTING = "setting"
 
     id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
     policy = models.TextField()
+    source = models.TextField(choices=Source.choices, db_default="automatic")
+    topology = ArrayField(
+        models.TextField(),
+        db_default=[],
+        help_text="The drive, node and zone of each drive that an automatic choice was made for",
+    )
 
     class Meta:
         db_table = "default_policy"

@@ -71,6 +71,9 @@ class VersioningForm(PartForm):
 class StorageForm(PartForm):
     title = "Storage"
     storage_policy = forms.CharField(help_text="For new objects, such as ec-6-3 or rep-3.")
+    follows_default = forms.BooleanField(
+        required=False, help_text="Entering another policy turns this off."
+    )
     ack = forms.ChoiceField(label="Acknowledgement", choices=[(FAST, FAST), (STRICT, STRICT)])
 
 

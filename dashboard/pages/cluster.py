@@ -15,7 +15,7 @@ from jobs.models import Job
 from objects.services import durability_report
 from storage_nodes.cluster import survey
 from storage_nodes.cluster.status import drive_line
-from storage_nodes.models import Drive, Node
+from storage_nodes.models import DefaultPolicy, Drive, Node
 
 # Method, REST path and message.
 _ACTIONS = {
@@ -40,12 +40,16 @@ class ClusterView(PageView):
             "title": "Cluster",
             "drives": _drives(),
             "survey": survey.latest(),
+            "default_policy": DefaultPolicy.objects.first(),
             "shared_disks": capacity.drives_share_disks(),
         }
         return self.render("dashboard/cluster/cluster.html", context)
 
     def post(self, request: HttpRequest) -> HttpResponse:
         action, item = request.POST.get("do", ""), request.POST.get("item", "")
+        if action == "default-policy":
+            chosen = self.api.put("cluster/default-policy", {"policy": request.POST.get("policy")})
+            return self.done(f"New buckets get {chosen['policy']}.")
         if action not in _ACTIONS or "/" in item:
             raise InvalidArgument("Unknown action.")
         method, path, message = _ACTIONS[action]

@@ -19,6 +19,8 @@ from storage_nodes.models import Drive, Node, SegmentCheck
 
 SEGMENTS_PER_PAGE = 200
 EXAMPLES = 100
+# Buckets are named from this many extents, so that the answer is quick on a large store.
+_SAMPLED_EXTENTS = 200_000
 
 _OF_VERSION = "SELECT segment_id, sum(length) FROM extent WHERE version_id = %(id)s GROUP BY 1"
 _OF_BUCKET = """
@@ -86,6 +88,21 @@ def what_if(
             for name, key, version, is_null, _ in examples
         ],
     }
+
+
+def exposed(domain: str) -> tuple[int, list[str]]:
+    """The bytes that the loss of one more of the `drives` or `nodes` takes, and their buckets."""
+    [(size_bytes, buckets)] = statements.rows(
+        f"""WITH exposed AS MATERIALIZED ({exposure.EXPOSED[domain]})
+        SELECT (SELECT coalesce(sum(size), 0)::bigint FROM exposed), ARRAY(
+            SELECT DISTINCT b.name
+              FROM (SELECT version_id FROM extent JOIN exposed x ON x.id = segment_id
+                     LIMIT {_SAMPLED_EXTENTS}) e
+              JOIN version v ON v.id = e.version_id JOIN bucket b ON b.id = v.bucket_id ORDER BY 1)
+        """,
+        nodes=exposure.Topology().nodes,
+    )
+    return size_bytes, buckets
 
 
 def _segment(

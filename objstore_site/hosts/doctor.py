@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 import psutil
@@ -19,6 +18,8 @@ from core.version import VERSION
 from django_common import statements
 from kms import control
 from kms.models import KmsKey
+from objstore_site.hosts import redundancy
+from objstore_site.hosts.findings import Finding
 from objstore_site.processes import safety
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Drive, Node
@@ -32,13 +33,6 @@ _SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."
 _COPY_KEYS = "Restore the keys directory from a backup or from another host."
 _REACH_PROVIDER = "Give this host the OBJSTORE_KMS_* settings and access to the provider."
 _LOCAL_FILE_SYSTEMS = ("ext4", "xfs", "btrfs", "zfs")
-
-
-@dataclass(frozen=True)
-class Finding:
-    problem: str
-    fix: str
-    level: str = "error"
 
 
 def examine(config: Config) -> dict[str, list[Finding]]:
@@ -195,5 +189,6 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "kms": (_kms, _REACH_PROVIDER),
     "clock": (_clock, _SYNC_CLOCKS),
     "nodes": (_nodes, _COPY_KEYS),
+    "redundancy": (redundancy.check, "Run `objstore cluster status`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
 }

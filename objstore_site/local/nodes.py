@@ -52,7 +52,7 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
                 drives=drives,
             ).drives.values()
         if is_new_store:
-            default_policy.choose(len(present), actor=actor)
+            default_policy.choose(actor=actor)
         if paths:
             remember_drives(config.home, paths)
     unusable = [Drive.State.REMOVED, Drive.State.FENCED]

@@ -21,7 +21,7 @@ from buckets.configuration.cors import MAX_RULES, METHODS, CorsConfiguration, Co
 from buckets.configuration.lifecycle import VersionRetention
 from buckets.configuration.tags import BucketTags
 from buckets.grantees import describe_acl
-from buckets.models import ENABLED, FAST, STRICT, SUSPENDED
+from buckets.models import ENABLED, FAST, STRICT, SUSPENDED, Bucket
 from buckets.values import BucketView
 from objects.access.request import Client
 from objects.authorization import require
@@ -75,9 +75,12 @@ class OwnershipSerializer(Shape):
 
 class StorageSerializer(Shape):
     storage_policy = serializers.CharField(
-        max_length=48, help_text="`ec-K-M` or `rep-N`, optionally with `@GROUP`."
+        max_length=48, help_text="`ec-K-M` or `rep-N`, optionally with `@GROUP`; or `default`."
     )
     ack = serializers.ChoiceField([FAST, STRICT], required=False)
+    follows_default = serializers.BooleanField(
+        required=False, help_text="Follow the store's default, unless `storage_policy` is changed."
+    )
 
 
 class PolicyStatusSerializer(Shape):
@@ -119,11 +122,17 @@ def _parse_cors(given: Json, bucket: BucketView) -> CorsConfiguration:
 
 
 def _read_storage(bucket: BucketView) -> Json:
-    return {"storage_policy": bucket.storage_policy, "ack": bucket.ack}
+    follows = Bucket.objects.filter(pk=bucket.id, follows_default=True).exists()
+    return {"storage_policy": bucket.storage_policy, "ack": bucket.ack, "follows_default": follows}
 
 
 def _write_storage(found: Found, bucket: BucketView, given: Json) -> None:
-    control.set_durability(bucket.id, **given, actor=buckets.actor_of(found))
+    name = given["storage_policy"]
+    # A client that edits only the policy sends `follows_default` back as it read it.
+    if given.get("follows_default") and name == bucket.storage_policy:
+        name = None if _read_storage(bucket)["follows_default"] else control.FOLLOW_DEFAULT
+    actor = buckets.actor_of(found)
+    control.set_durability(bucket.id, storage_policy=name, ack=given.get("ack"), actor=actor)
 
 
 part(

@@ -31,6 +31,17 @@ UNREADABLE = f"""
 SELECT id FROM segment
  WHERE state IN ('open', 'sealed', 'stored') AND cardinality({_READABLE}) < {NEEDED}
 """
+# By domain: the segments with data that are readable now, and would not be after one more loss.
+_AT_THE_LIMIT = f"""
+SELECT id, size FROM (
+    SELECT id, size, {_READABLE} AS readable, {NEEDED} AS needed FROM segment
+     WHERE {HOLDS_DATA} AND EXISTS (SELECT FROM extent WHERE segment_id = segment.id) OFFSET 0) one
+ WHERE cardinality(readable) - needed BETWEEN 0 AND """
+EXPOSED = {
+    "drives": f"{_AT_THE_LIMIT} 0",
+    "nodes": f"{_AT_THE_LIMIT} (SELECT count(*) - 1 FROM unnest(readable) node"
+    " GROUP BY node ORDER BY 1 DESC LIMIT 1)",
+}
 _ALL = f"SELECT id, size FROM segment WHERE {HOLDS_DATA}"
 _OPEN_PACKS = "SELECT id, size FROM segment WHERE state = 'open' AND storage_policy = %(policy)s"
 

@@ -64,6 +64,7 @@ _REBALANCE = """
     SELECT owe('rebalance', '', 0, NULL, '{"full": true}') WHERE EXISTS (SELECT FROM segment)
 """
 _TEND_JOURNAL = "SELECT owe('journal', 'tend') WHERE EXISTS (SELECT FROM journal_state)"
+_REVIEW_POLICY = """SELECT owe('default_policy', '', 0, NULL, '{"full": true}')"""
 _LEAST = UUID(int=0)
 
 
@@ -117,8 +118,8 @@ class Health:
         await self._owe_repairs()
         topology = set(await self._lanes.fetch(MISC, _TOPOLOGY))
         if topology - self._topology:
-            await self._lanes.fetch(MISC, _REBALANCE, writes=True)
-            await self._lanes.fetch(MISC, _TEND_JOURNAL, writes=True)
+            for queue_job in (_REVIEW_POLICY, _TEND_JOURNAL, _REBALANCE):
+                await self._lanes.fetch(MISC, queue_job, writes=True)
         self._topology = topology
 
     async def close(self) -> None:

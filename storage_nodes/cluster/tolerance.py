@@ -10,7 +10,7 @@ system are one disk, whatever they are called: the answer for disks is the hones
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, TypeVar
 from uuid import UUID
 
 from storage_nodes.cluster.placement import Candidate, in_group, place
@@ -32,6 +32,9 @@ class Placed(Candidate, Protocol):
     def disk(self) -> Hashable: ...
 
 
+Drive = TypeVar("Drive", bound=Candidate)
+
+
 @dataclass(frozen=True, kw_only=True)
 class Tolerance:
     """Losses survived, of each kind alone, by data written under a policy now."""
@@ -51,24 +54,15 @@ class Tolerance:
 def tolerance(drives: Sequence[Placed], policy: StoragePolicy) -> Tolerance:
     """What data written under `policy` onto these drives would survive."""
     drives = in_group(drives, policy)
-    now = policy if len(drives) >= policy.width else policy.staged()
-    placements = [place(drives, now, sample) for sample in _SAMPLES]
-    shards = min(map(len, placements))
-    spare = shards - now.needed
-    by_id = {drive.id: drive for drive in drives}
-
-    def survived(unit: Callable[[Placed], Hashable]) -> int:
-        return min(
-            losses_survived(Counter(unit(by_id[one]) for one in placed), spare)
-            for placed in placements
-        )
-
-    kinds = {
-        "drives": survived(lambda drive: drive.id),
-        "nodes": survived(lambda drive: drive.node),
-        "zones": survived(lambda drive: drive.zone),
-        "disks": survived(lambda drive: drive.disk),
+    now = _layout_now(drives, policy)
+    units: dict[str, Callable[[Placed], Hashable]] = {
+        "drives": lambda drive: drive.id,
+        "nodes": lambda drive: drive.node,
+        "zones": lambda drive: drive.zone,
+        "disks": lambda drive: drive.disk,
     }
+    kinds = dict(zip(units, losses_by_unit(drives, policy, list(units.values())), strict=True))
+    shards = len(place(drives, now, _SAMPLES[0]))
     return Tolerance(
         policy=policy.name,
         layout=now.layout,
@@ -78,6 +72,26 @@ def tolerance(drives: Sequence[Placed], policy: StoragePolicy) -> Tolerance:
         reason=_reason(drives, policy, now, kinds),
         **kinds,
     )
+
+
+def losses_by_unit(
+    drives: Sequence[Drive], policy: StoragePolicy, units: Sequence[Callable[[Drive], Hashable]]
+) -> list[int]:
+    """For each way to group drives into units, how many units the worst sample may lose."""
+    by_id = {drive.id: drive for drive in in_group(drives, policy)}
+    now = _layout_now(list(by_id.values()), policy)
+    placements = [place(by_id.values(), now, sample) for sample in _SAMPLES]
+    return [
+        min(
+            losses_survived(Counter(unit(by_id[one]) for one in placed), len(placed) - now.needed)
+            for placed in placements
+        )
+        for unit in units
+    ]
+
+
+def _layout_now(drives: Sequence[Candidate], policy: StoragePolicy) -> StoragePolicy:
+    return policy if len(drives) >= policy.width else policy.staged()
 
 
 def losses_survived(held: Counter[Hashable], spare: int) -> int:

@@ -84,7 +84,7 @@ class LocalStore:
     def database_url(self) -> str:
         return database_url(self.home)
 
-    def start(self) -> None:
+    def start(self, *, wait: bool = True) -> None:
         """Start, or start again, and wait until `/ready`."""
         self.home.mkdir(parents=True, exist_ok=True)
         with (self.home / "runner.log").open("ab") as log:
@@ -96,7 +96,8 @@ class LocalStore:
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
             )
-        self.wait_until_ready()
+        if wait:
+            self.wait_until_ready()
 
     def skip_migrations(self) -> None:
         """Under pytest, give a new home a database that is migrated but still empty."""

@@ -12,7 +12,6 @@ from buckets.management import protection
 from buckets.models import FAST, STRICT, Bucket
 from core.config import config
 from django_common.commands import ACTOR, Answer, NounCommand, Options
-from storage_nodes.policy import policy
 from tenants import accounts, limits
 from tenants.management import limit_options
 
@@ -38,7 +37,9 @@ class Command(NounCommand):
         )
         setting.add_argument("name", metavar="NAME")
         setting.add_argument(
-            "--storage-policy", metavar="POLICY", help="ec-K-M or rep-N, as in ec-6-3 or rep-3."
+            "--storage-policy",
+            metavar="POLICY",
+            help="ec-K-M or rep-N, as in ec-6-3 or rep-3; default follows the store's default.",
         )
         setting.add_argument(
             "--ack",
@@ -54,7 +55,7 @@ class Command(NounCommand):
             accounts.find_tenant(options["tenant"] or config().cluster.tenant).id,
             options["name"],
             region=config().s3.region,
-            storage_policy=options["storage_policy"] and policy(options["storage_policy"]).name,
+            storage_policy=options["storage_policy"],
             ack=options["ack"],
             actor=ACTOR,
         )
@@ -96,7 +97,8 @@ class Command(NounCommand):
 
 def _details(name: str) -> dict[str, Any]:
     bucket = _find(name)
-    return _line(bucket) | protection.describe(name) | limits.describe(bucket)
+    follows = {"follows_default": bool(bucket.follows_default)}
+    return _line(bucket) | follows | protection.describe(name) | limits.describe(bucket)
 
 
 def _find(name: str) -> Bucket:

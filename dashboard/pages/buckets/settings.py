@@ -35,6 +35,9 @@ class StorageForm(SettingsForm):
     storage_policy = forms.CharField(
         help_text="For new objects. ec-6-3 is 6 data and 3 parity shards; rep-3 is 3 copies."
     )
+    follows_default = flag(
+        "Follow the store's default policy", help_text="Entering another policy turns this off."
+    )
     ack = forms.ChoiceField(
         label="Write quorum",
         choices=choices([FAST, STRICT]),

@@ -6,6 +6,7 @@ from typing import Any, cast
 
 from django.core.management.base import CommandError
 
+from buckets import default_policy
 from core.config import config
 from django_common.commands import ACTOR, Answer, Options
 from objects.tiers import verification
@@ -19,13 +20,16 @@ from tenants import audit
 
 
 class Command(cluster.Command):
-    help = "Show cluster status, add hosts, verify data and reclaim space."
+    help = "Show cluster status, add hosts, set the default policy, verify data and reclaim space."
 
     def verbs(self) -> None:
         super().verbs()
         remote = self._verbs.choices["verify"].add_mutually_exclusive_group()
         remote.add_argument("--tier", metavar="CLASS", help="verify only this remote tier")
         remote.add_argument("--no-remote", action="store_true", help="do not read remote tiers")
+        self.verb(
+            "default-policy", self.default_policy, "Show or set the storage policy of new buckets."
+        ).add_argument("policy", nargs="?", help="ec-K-M or rep-N; auto lets the store choose")
         init = self.verb("init", self.init, "Make this host the first of a cluster.")
         init.add_argument("--tls", action="store_true", help="encrypt all traffic between hosts")
         self.verb("token", self.token, "Print a token with which one host can join in 30 minutes.")
@@ -74,6 +78,11 @@ class Command(cluster.Command):
             return found
         drives = [] if options["tier"] else [verify_text.page(found)]
         return "\n".join(remote.lines() + drives)
+
+    def default_policy(self, options: Options) -> Answer:
+        if options["policy"] is not None:
+            default_policy.change(options["policy"], actor=ACTOR)
+        return default_policy.describe()
 
     def init(self, options: Options) -> Answer:
         joining.init(config(), options["address"], options["zone"], use_tls=options["tls"])

@@ -10,7 +10,7 @@ from objstore_site.hosts.doctor import examine
 
 
 class Command(BaseCommand):
-    help = "Check keys, clocks, nodes, versions, servers and file systems. Exit status 3 on errors."
+    help = "Check servers, keys, clocks, nodes, redundancy and disks. Exit status 3 on errors."
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -17,6 +17,7 @@ from django.core.management.base import BaseCommand, CommandParser
 from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
+from buckets.default_policy import apply_setting
 from core.config import Config, config
 from jobs import partitions
 from objstore_site import functions
@@ -73,9 +74,12 @@ class Command(BaseCommand):
         credentials.make_secret_key(current)
         scheme = "https" if current.nodes.tls else "http"
         address = options["node_address"] or f"{scheme}://{current.nodes.host}:{{port}}"
+        devices = None
         if options["nodes"] or paths:
             home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
             devices = register_nodes(current, address, paths, actor=ACTOR)
+        apply_setting(actor=ACTOR)
+        if devices is not None:
             home.durability.write_text(
                 describe_durability(policy(default_policy.current()), devices)
             )

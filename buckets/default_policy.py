@@ -1,0 +1,182 @@
+"""Changing the store's default storage policy, and the buckets that follow it.
+
+The default is chosen automatically until an operator chooses one. A bucket follows it unless the
+bucket was given a policy of its own. The `default_policy` job moves those buckets along.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import Exists, OuterRef
+
+from buckets import control
+from buckets.models import Bucket
+from core import clock
+from core.config import config
+from core.errors import InvalidArgument, InvalidRequest
+from core.wording import counted
+from django_common import statements
+from jobs.catalogue import DEFAULT_POLICY
+from jobs.enqueue import enqueue
+from storage_nodes.cluster import default_policy as stored
+from storage_nodes.cluster import groups
+from storage_nodes.cluster.inventory import DriveView
+from storage_nodes.cluster.placement import in_group
+from storage_nodes.cluster.policy_choice import best_for, protection
+from storage_nodes.models import DefaultPolicy, Drive
+from storage_nodes.policy import DEFAULT_GROUP, StoragePolicy, policy
+from tenants import audit
+from tenants.models import Audit
+
+AUTO = "auto"
+# The audit trail's name for changes that nobody asked for.
+AUTOMATIC_ACTOR = "default policy job"
+# What a store without a row had: release 0.1.0 knew no other, and later ones with nine drives.
+_ORIGINAL = "ec-6-3"
+
+Source = DefaultPolicy.Source
+
+
+def describe() -> dict[str, Any]:
+    """The policy, who chose it, and what it survives; the keys are an interface."""
+    name, row = stored.current(), DefaultPolicy.objects.first()
+    source = Source.SETTING if stored.is_configured() else row.source if row else Source.AUTOMATIC
+    return {
+        "policy": name,
+        "source": str(source),
+        "survives": protection(stored.drives_in_service(), policy(name))._asdict(),
+        "following_buckets": Bucket.objects.filter(follows_default=True).count(),
+    }
+
+
+def change(text: str, *, actor: str) -> None:
+    """Set the default to this policy, or with `auto` let the store choose it again."""
+    name = text.strip().lower()
+    with _changing() as row:
+        if stored.is_configured() or row.source == Source.SETTING:
+            raise InvalidRequest(
+                f"{stored.SETTING} or --default-policy sets the default policy. Remove it on every"
+                " host and restart first."
+            )
+        if name == AUTO:
+            drives = _candidates(row)
+            chosen, source = best_for(drives), Source.AUTOMATIC
+        else:
+            drives, chosen, source = [], policy(name), Source.OPERATOR
+            groups.existing(chosen.group)
+        if (count := _writable_count(chosen)) < chosen.copies_fast:
+            raise InvalidArgument(
+                f"{chosen.name} needs {counted(chosen.copies_fast, 'drive')} for a write, but only"
+                f" {count} can take one. Add drives first."
+            )
+        stored.record(chosen.name, source, drives, actor=actor)
+        enqueue(DEFAULT_POLICY, detail={"full": True})
+
+
+def apply_setting(*, actor: str) -> None:
+    """At a start: record the setting as the operator's choice, which outlasts its removal."""
+    with _changing() as row:
+        if stored.is_configured():
+            name = policy(config().coding.default_policy).name
+            stored.record(name, Source.SETTING, [], actor=actor)
+        elif row.source == Source.SETTING:
+            stored.record(row.policy, Source.OPERATOR, [], actor=actor)
+
+
+def review() -> None:
+    """Choose again if the choice is automatic and drives have come.
+
+    Drives that only leave change nothing, so that replacing a disk does not switch policies.
+    """
+    with _changing() as row:
+        if row.source != Source.AUTOMATIC or stored.is_configured():
+            return
+        drives = _candidates(row)
+        now, before = set(stored.topology(drives)), set(row.topology)
+        chosen = best_for(drives) if now - before else policy(row.policy)
+        if drives and now != before and _writable_count(chosen) >= chosen.copies_fast:
+            stored.record(chosen.name, Source.AUTOMATIC, drives, actor=AUTOMATIC_ACTOR)
+
+
+def lagging_buckets() -> list[UUID]:
+    """The buckets that follow the default and have another policy."""
+    following = Bucket.objects.filter(follows_default=True).order_by("name")
+    return list(following.exclude(storage_policy=stored.current()).values_list("pk", flat=True))
+
+
+def follow(bucket_id: UUID, drives: Sequence[DriveView]) -> bool:
+    """Give one of those buckets the default for its new objects; False if it keeps its policy.
+
+    It keeps it if an operator's default protects less. So it does if its tenant is pinned to a
+    drive group, unless the default protects more there: the default was made for other drives.
+    """
+    with control.locked(bucket_id) as bucket:
+        new = policy(stored.current())
+        if not (bucket.follows_default and _may_follow(bucket, new, drives)):
+            return False
+        bucket.storage_policy, bucket.policy_changed = new.name, clock.now()
+        bucket.save(update_fields=["storage_policy", "policy_changed"])
+        audit.record(
+            AUTOMATIC_ACTOR,
+            "bucket.durability",
+            bucket.name,
+            tenant_id=bucket.tenant_id,
+            storage_policy=new.name,
+        )
+    return True
+
+
+def _may_follow(bucket: Bucket, new: StoragePolicy, drives: Sequence[DriveView]) -> bool:
+    old, group = policy(bucket.storage_policy), bucket.tenant.drive_group
+    if group and group != new.group:
+        after, before = (protection(drives, one.in_group(group)) for one in (new, old))
+        return after.exceeds(before)
+    if DefaultPolicy.objects.filter(policy=new.name, source=Source.AUTOMATIC).exists():
+        return new != old
+    return new != old and not protection(drives, old).exceeds(protection(drives, new))
+
+
+@contextmanager
+def _changing() -> Iterator[DefaultPolicy]:
+    """The row, unsaved if there is none, with all other changes of it locked out."""
+    with transaction.atomic():
+        statements.rows("SELECT pg_advisory_xact_lock(hashtext('objstore default policy'))")
+        row = DefaultPolicy.objects.first() or DefaultPolicy(
+            policy=_ORIGINAL, source=Source.AUTOMATIC, topology=[]
+        )
+        _classify_older_buckets({row.policy, stored.current()})
+        yield row
+
+
+def _classify_older_buckets(defaults: set[str]) -> None:
+    """Earlier releases did not record who follows: those with the default that nobody has set."""
+    unknown = Bucket.objects.filter(follows_default=None)
+    was_set = Audit.objects.filter(
+        action="bucket.durability",
+        subject=OuterRef("name"),
+        at__gte=OuterRef("created"),
+        detail__has_key="storage_policy",
+    )
+    if unknown.exists():
+        unknown.filter(~Exists(was_set), storage_policy__in=defaults).update(follows_default=True)
+        unknown.update(follows_default=False)
+
+
+def _candidates(row: DefaultPolicy) -> list[DriveView]:
+    """The drives to choose for. A node that is only registered could not take its share yet."""
+    unseen = set(Drive.objects.filter(node__last_seen=None).values_list("pk", flat=True))
+    drives = [one for one in stored.drives_in_service() if one.group == DEFAULT_GROUP]
+    return [
+        drive
+        for drive, entry in zip(drives, stored.topology(drives), strict=True)
+        if drive.id not in unseen or entry in row.topology
+    ]
+
+
+def _writable_count(chosen: StoragePolicy) -> int:
+    return sum(drive.can_take(0) for drive in in_group(stored.drives_in_service(), chosen))

@@ -1,0 +1,75 @@
+"""The doctor's check that data and the journal survive the failures that the cluster allows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from buckets.models import Bucket
+from core.config import Config
+from objects.services import durability_report
+from objstore_site.hosts.findings import Finding
+from storage_nodes.cluster import default_policy, exposure
+from storage_nodes.cluster.status_text import size_text
+from storage_nodes.policy import policy
+
+_NAMED = 10
+_SEE_JOURNAL = "See `objstore jobs list --family journal`, and check that every node takes writes."
+_PROTECT = (
+    "Wait for the `repair`, `rebalance` and `reencode` jobs if there are any. Otherwise add drives"
+    " or hosts, or run `objstore tier reencode BUCKET --storage-policy default`."
+)
+
+
+def check(config: Config) -> Iterator[Finding]:
+    """Findings about the journal, stored data and the policies of future writes."""
+    has_nodes = len({drive.node for drive in default_policy.drives_in_service()}) > 1
+    yield from _journal(has_nodes)
+    if size_and_names := _exposed("drives"):
+        yield Finding(f"Data has no redundancy: {size_and_names}.", _PROTECT, "warning")
+    elif has_nodes and (size_and_names := _exposed("nodes")):
+        problem = f"Data would not survive the loss of a node: {size_and_names}."
+        yield Finding(problem, _PROTECT, "warning")
+    yield from _policies()
+
+
+def _journal(has_nodes: bool) -> Iterator[Finding]:
+    spare = exposure.of_journal()
+    if spare["drives"] is None:
+        problem = "The journal has no snapshot yet, so a lost database could not be rebuilt."
+        yield Finding(problem, _SEE_JOURNAL, "warning")
+    elif spare["drives"] < 0:
+        problem = "A journal file has no readable copy, so a lost database could not be rebuilt."
+        yield Finding(problem, _SEE_JOURNAL)
+    elif has_nodes and spare["nodes"] == 0:
+        yield Finding("Part of the journal is on one node only.", _SEE_JOURNAL, "warning")
+
+
+def _exposed(domain: str) -> str:
+    size_bytes, buckets = durability_report.exposed(domain)
+    return f"{size_text(size_bytes)} in {_listed(buckets)}" if buckets else ""
+
+
+def _policies() -> Iterator[Finding]:
+    default = policy(default_policy.current())
+    if default.parity == 0:
+        yield Finding(
+            f"New buckets get {default.name}, which has no redundancy.",
+            "Add a drive or a host. If you chose the policy, run `objstore cluster default-policy"
+            " auto`.",
+            "warning",
+        )
+        return
+    in_use = Bucket.objects.values_list("storage_policy", flat=True).distinct()
+    single = [name for name in in_use if policy(name).parity == 0]
+    buckets = Bucket.objects.filter(storage_policy__in=single).order_by("name")
+    if names := list(buckets.values_list("name", flat=True)):
+        yield Finding(
+            f"New objects have no redundancy in {_listed(names)}.",
+            "Run `objstore bucket set BUCKET --storage-policy default`.",
+            "warning",
+        )
+
+
+def _listed(buckets: list[str]) -> str:
+    more = f" and {len(buckets) - _NAMED} more" if len(buckets) > _NAMED else ""
+    return f"the bucket{'' if len(buckets) == 1 else 's'} {', '.join(buckets[:_NAMED])}{more}"
