@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from datetime import timedelta
+from typing import TypeVar
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
@@ -20,13 +21,19 @@ from core.errors import (
     NoSuchEntity,
     OperationAborted,
 )
+from core.io import deadline
 from jobs.catalogue import REWRAP
 from jobs.enqueue import enqueue
 from kms.keyring import CACHE_S, not_found
 from kms.models import KmsKey
 from kms.names import DEFAULT_KEY, KEY_NAME, name_of
-from kms.providers.base import PROVIDERS, ProviderError, provider
+from kms.providers.base import LOCAL, PROVIDERS, Provider, ProviderError, destination, provider
 from tenants import accounts, audit
+
+T = TypeVar("T")
+
+# An HSM may take much longer to generate and store a key than to use one.
+_CALLS_TO_CREATE = 6
 
 
 def create(
@@ -116,22 +123,27 @@ def require_usable(key_id: str, tenant_id: UUID) -> None:
 def _new_version(name: str, kind: str) -> list[str]:
     if kind not in PROVIDERS:
         raise InvalidArgument(f"The provider is one of {', '.join(PROVIDERS)}.", field="provider")
-    with _explained(kind):
-        reference = provider(kind).create(name)
+    reference = _call(kind, lambda one: one.create(name), calls=_CALLS_TO_CREATE)
     _round_trip(kind, reference)
     return [kind, reference]
 
 
 def _round_trip(kind: str, reference: str) -> None:
-    sample, source = os.urandom(32), provider(kind)
-    with _explained(kind):
+    sample = os.urandom(32)
+
+    def use(source: Provider) -> None:
         if source.unwrap(reference, source.wrap(reference, sample)) != sample:
             raise ProviderError("It did not return the key that it was given.")
 
+    _call(kind, use, calls=2)
 
-@contextmanager
-def _explained(kind: str) -> Iterator[None]:
+
+def _call(kind: str, use: Callable[[Provider], T], *, calls: int) -> T:
+    """Use a provider for at most the time that so many calls may take on the data path."""
+    source, timeout_s = provider(kind), calls * config().kms.timeout_s
     try:
-        yield
-    except ProviderError as error:
+        if kind == LOCAL:
+            return use(source)
+        return deadline.call(destination(kind), lambda: use(source), timeout_s=timeout_s)
+    except (ProviderError, deadline.Expired) as error:
         raise KMSUnavailableException(f"The {kind} provider cannot be used. {error}") from error

@@ -5,18 +5,17 @@ Data keys are never cached, so a provider that revokes access stops the next req
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple, TypeVar
 from uuid import UUID
 
 from core import clock
 from core.db.pools import MISC, Lanes
 from core.errors import KMSDisabledException, KMSNotFoundException, KMSUnavailableException
+from core.io import deadline
 from core.observability import metrics
-from kms.providers.base import LOCAL, Provider, ProviderError, provider
+from kms.providers.base import LOCAL, Provider, ProviderError, destination, provider
 
 log = logging.getLogger(__name__)
 
@@ -25,7 +24,6 @@ T = TypeVar("T")
 # How long a process may miss that a key was rotated or disabled.
 CACHE_S = 2.0
 _MAX_CACHED = 10_000
-_THREADS_PER_PROVIDER = 8
 _KEY = "SELECT name, tenant_id, enabled, versions FROM kms_key WHERE name = %s"
 
 
@@ -51,7 +49,6 @@ class Keyring:
         self._lanes = lanes
         self._timeout_s = timeout_s
         self._cached: dict[str, tuple[float, Key]] = {}
-        self._threads: dict[str, ThreadPoolExecutor] = {}
 
     async def key(self, name: str, *, version: int = 1, tenant_id: UUID | None = None) -> Key:
         """An enabled key that has `version`. Given a tenant, one that the tenant may use."""
@@ -81,16 +78,14 @@ class Keyring:
         kind, reference = key.versions[version - 1]
         return await self._call(key, kind, "unwrap", lambda one: one.unwrap(reference, wrapped))
 
-    def close(self) -> None:
-        for threads in self._threads.values():
-            threads.shutdown(wait=False, cancel_futures=True)
-
     async def _call(self, key: Key, kind: str, operation: str, use: Callable[[Provider], T]) -> T:
         try:
             if kind == LOCAL:
                 result = use(provider(kind))
             else:
-                result = await self._in_thread(kind, use)
+                result = await deadline.acall(
+                    destination(kind), lambda: use(provider(kind)), timeout_s=self._timeout_s
+                )
         except (ProviderError, TimeoutError) as error:
             metrics.kms_operations.add((kind, operation, "failed"))
             about = {"key": key.name, "provider": kind, "why": str(error) or "timed out"}
@@ -101,11 +96,3 @@ class Keyring:
             ) from error
         metrics.kms_operations.add((kind, operation, "done"))
         return result
-
-    async def _in_thread(self, kind: str, use: Callable[[Provider], T]) -> T:
-        """Each provider has its own threads, so one that hangs does not hold up the others."""
-        if kind not in self._threads:
-            self._threads[kind] = ThreadPoolExecutor(_THREADS_PER_PROVIDER, f"kms-{kind}")
-        async with asyncio.timeout(self._timeout_s):
-            loop = asyncio.get_running_loop()
-            return await loop.run_in_executor(self._threads[kind], lambda: use(provider(kind)))

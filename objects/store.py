@@ -102,7 +102,6 @@ class Store:
         await self.segments.close()
         await self.lanes.close()
         self.intake.together.close()
-        self.keyring.close()
         self._threads.shutdown(wait=False, cancel_futures=True)
         self._control.shutdown(wait=False, cancel_futures=True)
         self._asking.shutdown(wait=False, cancel_futures=True)

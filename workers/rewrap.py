@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 from uuid import UUID
 
@@ -18,7 +20,9 @@ from core.errors import (
 from django_common import statements
 from jobs.catalogue import REWRAP
 from jobs.step import NotYet, Step
+from kms import control
 from kms.models import KmsKey
+from kms.providers.base import LOCAL, PROVIDERS
 from objects import blocking
 from objects.encryption import data_keys
 from objects.metadata import wire
@@ -32,6 +36,8 @@ from workers.registry import handles
 PAGE_ROWS = 2000
 _AT_ONCE = 8
 _FIRST = str(UUID(int=0))
+# However many keys a silent provider has, it holds one of the worker's threads.
+_turns = {kind: threading.Lock() for kind in PROVIDERS}
 _PAGE = """
     SELECT id, is_null, key,
            CASE WHEN encryption ->> 'key' = %s AND (encryption ->> 'key_version')::integer < %s
@@ -45,18 +51,28 @@ def rewrap(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     key = KmsKey.objects.filter(name=subject).first()
     if key is None:
         return
+    with ExitStack() as turns:
+        for kind in {kind for kind, _ in key.versions[key.rewrapped_version - 1 :]} - {LOCAL}:
+            if not _turns[kind].acquire(blocking=False):
+                raise NotYet(f"another key of the {kind} provider is being rewrapped", after_s=5)
+            turns.callback(_turns[kind].release)
+        yield from _steps(key, cursor)
+
+
+def _steps(key: KmsKey, cursor: Any) -> Iterator[Step]:
     if not cursor or cursor["version"] != key.version:
         cursor = {"version": key.version, "after": _FIRST, "done": 0, "error": ""}
     while rows := statements.rows(_PAGE, key.name, key.version, cursor["after"], PAGE_ROWS):
         stale = [row for row in rows if row[3] is not None]
-        errors = blocking.call(_rewrap_all, stale, key.version)
-        if errors and isinstance(errors[0], KMSDisabledException):
-            raise NotYet(f"the key {key.name} is disabled", after_s=60)
-        if len(errors) > _AT_ONCE:
-            raise errors[0]  # an outage: repeat this page later
+        waiting = iter(stale)
+        while errors := blocking.call(_rewrap_all, waiting, key.version):
+            name, error = errors[0]
+            if isinstance(error, KMSDisabledException):
+                raise NotYet(f"the key {key.name} is disabled", after_s=60)
+            if len(errors) > _AT_ONCE:
+                control.check(key)  # raises in an outage, and this page is repeated later
+            cursor = cursor | {"error": f"Could not rewrap {name}: {error.message}"}
         cursor = cursor | {"after": str(rows[-1][0]), "done": cursor["done"] + len(stale)}
-        if errors:
-            cursor["error"] = errors[0].message
         yield Step(done=cursor["done"], cursor=cursor)
     if cursor["error"]:
         yield Step(done=0, cursor=cursor | {"after": _FIRST, "done": 0, "error": ""})
@@ -65,10 +81,11 @@ def rewrap(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     finished.update(rewrapped_version=key.version)
 
 
-async def _rewrap_all(store: Store, rows: Sequence[Any], key_version: int) -> list[StoreError]:
-    """A few failures do not stop the others."""
-    errors: list[StoreError] = []
-    waiting = iter(rows)
+async def _rewrap_all(
+    store: Store, waiting: Iterator[Any], key_version: int
+) -> list[tuple[str, StoreError]]:
+    """The objects that failed. After more than a few, the rest is left in `waiting`."""
+    errors: list[tuple[str, StoreError]] = []
 
     async def work() -> None:
         for row in waiting:
@@ -77,7 +94,7 @@ async def _rewrap_all(store: Store, rows: Sequence[Any], key_version: int) -> li
             except (NoSuchBucket, NoSuchKey, NoSuchVersion):
                 pass  # deleted meanwhile
             except StoreError as error:
-                errors.append(error)
+                errors.append((f"{row[3]}/{row[2]}", error))
             if len(errors) > _AT_ONCE:
                 return
 

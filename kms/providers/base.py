@@ -25,6 +25,11 @@ class Provider(Protocol):
     def unwrap(self, reference: str, wrapped: str) -> bytes: ...
 
 
+def destination(name: str) -> str:
+    """For `core.io.deadline`: each provider has its own threads, and hangs alone."""
+    return f"KMS provider {name}"
+
+
 @cache
 def provider(name: str) -> Provider:
     module: Provider = import_module(f"kms.providers.{name}")

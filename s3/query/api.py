@@ -12,10 +12,12 @@ from django.db import transaction
 
 from core import request_context
 from core.errors import (
+    IDPCommunicationError,
     InvalidAction,
     OperationNotImplemented,
     StoreError,
 )
+from core.io import deadline
 from core.io.streams import read_all
 from core.observability import metrics
 from objects.store import Store
@@ -35,8 +37,10 @@ _SERVICES = {name: service for service in ACTIONS for name in ACTIONS[service]}
 _SERVICES[_WEB_IDENTITY] = "sts"
 # Ignoring one of these would grant more than the client asked for.
 _UNSUPPORTED = ("PermissionsBoundary", "SerialNumber", "TokenCode", "SourceIdentity", "ProviderId")
-# An issuer that is slow must not occupy the threads that other requests use.
-_verifiers = ThreadPoolExecutor(2, "oidc")
+# Importing the JWT library and parsing a token must not hold up the event loop.
+_parsers = ThreadPoolExecutor(1, "oidc")
+# Longer than fetching an issuer's metadata and keys may take.
+_VERIFY_TIMEOUT_S = 15
 
 
 def is_query(call: Call) -> bool:
@@ -65,8 +69,7 @@ async def serve(call: Call, store: Store) -> Reply:
         raise OperationNotImplemented(f"{name} is not supported.")
     keys = _request_keys(call)
     if action == _WEB_IDENTITY:
-        token = parameters["WebIdentityToken"]
-        claims = await asyncio.get_running_loop().run_in_executor(_verifiers, _verify, token)
+        claims = await _verify(parameters["WebIdentityToken"])
         result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
     else:
         caller = await _authenticated(call, store, service, body)
@@ -102,9 +105,21 @@ def _run_change(caller: Caller, keys: Keys, action: str, parameters: Parameters)
     return _run(usable(load_caller(caller.key_id)), keys, action, parameters)
 
 
-def _verify(token: str) -> Any:
+async def _verify(token: str) -> Any:
+    """On threads of the token's issuer, so that one that is slow holds up no other."""
+    loop = asyncio.get_running_loop()
+    issuer = await loop.run_in_executor(_parsers, lambda: _oidc().issuer_of(token))
+    try:
+        return await deadline.acall(
+            f"tokens of {issuer}", lambda: _oidc().verify(token), timeout_s=_VERIFY_TIMEOUT_S
+        )
+    except deadline.Expired:
+        raise IDPCommunicationError() from None
+
+
+def _oidc() -> Any:
     # Gateways that see no web identity never load the JWT and HTTP libraries.
-    return importlib.import_module("tenants.iam.oidc").verify(token)
+    return importlib.import_module("tenants.iam.oidc")
 
 
 def _request_keys(call: Call) -> Keys:

@@ -8,10 +8,11 @@ from __future__ import annotations
 import json
 import logging
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from time import monotonic
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 import requests
@@ -22,10 +23,14 @@ from joserfc.jwk import KeySet
 from core import clock
 from core.config import config
 from core.errors import ExpiredTokenException, IDPCommunicationError, InvalidIdentityToken
+from core.io import deadline
 from tenants.iam import limits
 
 log = logging.getLogger(__name__)
 
+T = TypeVar("T")
+
+# For the whole exchange of one request.
 TIMEOUT_S = 5
 MAX_TOKEN_LENGTH = 20_000
 MAX_DOCUMENT_BYTES = 1 << 20
@@ -57,17 +62,30 @@ class _Issuer:
 _issuers: dict[str, _Issuer] = {}
 
 
+def issuer_of(token: str) -> str:
+    """The allowed issuer that a token claims to be from. Nothing is fetched or verified."""
+    token = _cleaned(token)
+    if len(token) > MAX_TOKEN_LENGTH:
+        raise InvalidIdentityToken(f"A token has at most {MAX_TOKEN_LENGTH} characters.")
+    try:
+        issuer = json.loads(jws.extract_compact(token.encode(), registry=_registry()).payload)[
+            "iss"
+        ]
+        if not config().oidc.allows(issuer):
+            raise InvalidIdentityToken("The operator does not allow this issuer.")
+        return str(issuer.rstrip("/"))
+    except _MALFORMED:
+        raise InvalidIdentityToken() from None
+
+
 def verify(token: str) -> dict[str, Any]:
     """The claims of a signed, current token. Its audience is for the caller to check.
 
     An e-mail address is left out unless the issuer has verified it.
     """
-    token = token.strip().removeprefix("\ufeff")
+    token, issuer = _cleaned(token), issuer_of(token)
     try:
-        if len(token) > MAX_TOKEN_LENGTH:
-            raise InvalidIdentityToken(f"A token has at most {MAX_TOKEN_LENGTH} characters.")
-        registry = jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
-        issuer = json.loads(jws.extract_compact(token.encode(), registry=registry).payload)["iss"]
+        registry = _registry()
         try:
             claims = jwt.decode(token, discover(issuer).keys, registry=registry).claims
         except InvalidKeyIdError:
@@ -125,21 +143,35 @@ def request_options() -> dict[str, Any]:
     return {"timeout": TIMEOUT_S, "allow_redirects": False, "verify": verify_with}
 
 
+def within_deadline(issuer: str, request: Callable[[], T]) -> T:
+    """Make one request on the issuer's own threads. `TimeoutError` if it takes too long."""
+    return deadline.call(f"OIDC issuer {issuer.rstrip('/')}", request, timeout_s=TIMEOUT_S)
+
+
+def _cleaned(token: str) -> str:
+    return token.strip().removeprefix("\ufeff")
+
+
+def _registry() -> jws.JWSRegistry:
+    return jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
+
+
 def _fetch_discovery(issuer: str) -> Discovery:
-    metadata = _fetch_json(f"{issuer}/.well-known/openid-configuration")
+    url = f"{issuer}/.well-known/openid-configuration"
+    metadata = within_deadline(issuer, partial(_fetch_json, url))
     if metadata["issuer"].rstrip("/") != issuer:
         raise ValueError(f"the metadata is that of {metadata['issuer']!r}")
-    keys = KeySet.import_key_set(_fetch_json(endpoint(metadata, "jwks_uri")))
-    return Discovery(metadata, keys, monotonic())
+    keys = within_deadline(issuer, partial(_fetch_json, endpoint(metadata, "jwks_uri")))
+    return Discovery(metadata, KeySet.import_key_set(keys), monotonic())
 
 
 def _fetch_json(url: str) -> Any:
-    deadline, body = monotonic() + TIMEOUT_S, b""
+    body = b""
     with requests.get(url, stream=True, **request_options()) as response:
         if response.status_code != 200:
             raise ValueError(f"{url} answered {response.status_code}")
         for chunk in response.iter_content(16 << 10):
             body += chunk
-            if len(body) > MAX_DOCUMENT_BYTES or monotonic() > deadline:
-                raise ValueError(f"the answer of {url} is too large or too slow")
+            if len(body) > MAX_DOCUMENT_BYTES:
+                raise ValueError(f"the answer of {url} is too large")
     return json.loads(body)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import secrets
 from collections.abc import Mapping
+from functools import partial
 
 import requests
 from authlib.common.errors import AuthlibBaseError
@@ -38,13 +39,15 @@ def finish(redirect_uri: str, pending: Mapping[str, str], answer: Mapping[str, o
     metadata = oidc.discover(settings.login_issuer).metadata
     try:
         with _client(redirect_uri, _client_secret()) as client:
-            token = client.fetch_token(
+            request = partial(
+                client.fetch_token,
                 oidc.endpoint(metadata, "token_endpoint"),
                 grant_type="authorization_code",
                 code=answer["code"],
                 code_verifier=pending["code_verifier"],
                 **oidc.request_options(),
-            )["id_token"]
+            )
+            token = oidc.within_deadline(settings.login_issuer, request)["id_token"]
     except (AuthlibBaseError, requests.RequestException, OSError, ValueError, KeyError) as error:
         log.warning("OIDC token request failed", extra={"why": repr(error)})
         raise IDPCommunicationError("The identity provider did not confirm the log-in.") from None

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import threading
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -24,8 +25,9 @@ from tests.clients.installed import program
 from tests.rest.boto import read, refused
 from tests.rest.logins import logged_in
 from tests.support.commands import run_json
+from tests.support.dripping import dripping
 from tests.support.local_store import free_ports, wait_for
-from tests.support.work import perform
+from tests.support.work import Claim, perform
 from workers.rewrap import rewrap
 
 SOFTHSM = Path("/usr/lib/softhsm/libsofthsm2.so")
@@ -155,6 +157,56 @@ def test_an_unreachable_provider_gives_503_and_loses_nothing(request, api, s3, b
             s3.complete_multipart_upload(**where, MultipartUpload={"Parts": [part]})
         s3.complete_multipart_upload(**where, MultipartUpload={"Parts": [part]})
     assert read(s3, bucket, "open") == b"x"
+
+
+def test_a_vault_that_drips_its_answer_is_cut_off(site, s3, bucket, tmp_path, monkeypatch):
+    key = new_key()
+    KmsKey.objects.filter(name=key).update(versions=[["vault", "reference"]])
+    (tmp_path / "token").write_text("token")
+    monkeypatch.setattr(site.store.keyring, "_timeout_s", 0.3)
+    settings = {"vault_token_file": tmp_path / "token", "timeout_s": 0.3}
+    with dripping() as peer, override(kms=settings | {"vault_url": peer.url}):
+        with refused("KMS.KeyUnavailableException"):
+            s3.put_object(Bucket=bucket, Key="k", Body=b"x", **under(key))
+        with pytest.raises(CommandError, match="cannot be used"):
+            new_key("vault")
+        wait_for(lambda: not peer.connected(), "the connections to be closed")
+    KmsKey.objects.filter(name=key).delete()
+
+
+def test_a_token_that_hangs_fails_in_time(site, monkeypatch):
+    release = threading.Event()
+    monkeypatch.setattr("kms.providers.pkcs11.create", lambda name: release.wait())
+    with override(kms={"timeout_s": 0.02}), pytest.raises(CommandError, match="did not answer"):
+        new_key("pkcs11")
+    release.set()
+
+
+def test_the_keys_of_one_provider_are_rewrapped_in_turns(request, s3, bucket):
+    with providing(request, "pkcs11"):
+        first, second = new_key("pkcs11"), new_key("pkcs11")
+        s3.put_object(Bucket=bucket, Key="k", Body=b"x", **under(first))
+        running = rewrap(first, None, Claim())
+        next(running)
+        with pytest.raises(NotYet, match="another key"):
+            perform(rewrap, second)
+        running.close()
+        perform(rewrap, second)
+
+
+def test_objects_that_cannot_be_rewrapped_hold_back_no_others(s3, bucket):
+    key = new_key()
+    for name in [*(f"bad-{number}" for number in range(20)), "good"]:
+        s3.put_object(Bucket=bucket, Key=name, Body=b"x", **under(key))
+    for row in Version.objects.filter(bucket__name=bucket, key__startswith="bad"):
+        damaged = row.encryption | {"wrapped": "A" * 80}
+        Version.objects.filter(id=row.id).update(encryption=damaged)
+    run_json("kms", "rotate", key)
+
+    with pytest.raises(OperationAborted, match=f"{bucket}/bad-"):
+        perform(rewrap, key)
+
+    assert key_versions(bucket) == [1] * 20 + [2]
 
 
 def test_a_tenants_keys_are_deleted_with_it(api, operator):

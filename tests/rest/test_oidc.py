@@ -1,6 +1,8 @@
 """Web identities and dashboard log-ins, against an issuer on loopback."""
 
+import threading
 from base64 import b32decode
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import requests
@@ -13,7 +15,9 @@ from core.names import random_hex
 from tenants import second_factor
 from tenants.iam import oidc
 from tests.rest.aws import Aws, allow, error_of, trust
+from tests.support.dripping import dripping
 from tests.support.issuer import new_key, running_issuer
+from tests.support.nodes import wait_until
 
 WEB_IDENTITY = "sts:AssumeRoleWithWebIdentity"
 
@@ -86,6 +90,34 @@ def test_nothing_is_fetched_from_an_issuer_that_the_operator_does_not_allow(api,
         assert stranger.paths == []
 
 
+def test_an_issuer_that_drips_its_answer_is_cut_off(assume, issuer, monkeypatch):
+    monkeypatch.setattr(oidc, "TIMEOUT_S", 0.5)
+    with dripping() as peer, override(oidc={"issuers": (peer.url,)}):
+        assert error_of(assume, iss=peer.url) == "IDPCommunicationError"
+        wait_until(lambda: not peer.connected())
+
+
+def test_a_silent_issuer_holds_up_no_other(assume, issuer, monkeypatch):
+    silent, release, waiting, discover = "https://silent.test", threading.Event(), [], oidc.discover
+
+    def hang(name, **options):
+        if name != silent:
+            return discover(name, **options)
+        waiting.append(name)
+        release.wait()
+        raise oidc.IDPCommunicationError()
+
+    monkeypatch.setattr(oidc, "discover", hang)
+    with override(oidc={"issuers": (issuer.url, silent)}), ThreadPoolExecutor(3) as clients:
+        try:
+            answers = [clients.submit(error_of, assume, iss=silent) for _ in range(3)]
+            wait_until(lambda: len(waiting) == 3)
+            assert assume()
+        finally:
+            release.set()
+        assert {answer.result() for answer in answers} == {"IDPCommunicationError"}
+
+
 def test_keys_are_cached_and_fetched_again_after_a_rotation(assume, issuer, bucket, monkeypatch):
     assume(), assume()
     assert issuer.paths.count("/realm/keys") == 1
@@ -138,6 +170,16 @@ def test_a_token_for_another_log_in_is_refused(issuer, account, claims):
 
     assert client.get(callback_for(client)).status_code in (400, 403)
     assert not is_logged_in(client)
+
+
+def test_a_token_endpoint_that_drips_its_answer_is_cut_off(issuer, account, monkeypatch):
+    with dripping() as peer, override(oidc={"extra_origins": (peer.url,)}):
+        client, issuer.metadata = Client(), {"token_endpoint": f"{peer.url}/token"}
+        callback = callback_for(client)
+        monkeypatch.setattr(oidc, "TIMEOUT_S", 0.5)
+
+        assert "did not confirm" in client.get(callback).text
+        wait_until(lambda: not peer.connected())
 
 
 def test_a_log_in_must_end_in_the_browser_that_started_it(account):
