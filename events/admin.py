@@ -8,7 +8,7 @@ from django.http import HttpRequest
 
 from django_common.admin_base import ReadOnlyAdmin, actor
 from events import delivery
-from events.models import Delivery, EventTarget, Subscription
+from events.models import Checkpoint, Delivery, EventTarget, SavedDelivery, Subscription
 
 
 @admin.register(EventTarget)
@@ -45,3 +45,18 @@ class DeliveryAdmin(ReadOnlyAdmin):
         self.message_user(
             request, f"Discarded: {delivery.discard(chosen, 'selection', actor(request))}"
         )
+
+
+@admin.register(SavedDelivery)
+class SavedDeliveryAdmin(ReadOnlyAdmin):
+    """The queued events that the journal holds."""
+
+    list_display = ("id", "target_id", "bucket", "key", "dead", "since")
+    search_fields = ("=bucket", "=key")
+
+
+@admin.register(Checkpoint)
+class CheckpointAdmin(ReadOnlyAdmin):
+    """From where a rebuild would send events again."""
+
+    list_display = ("xid", "change_id", "complete_until", "checked")

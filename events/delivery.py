@@ -13,15 +13,11 @@ from core import clock
 from core.config import config
 from core.observability import metrics
 from events.models import Delivery, EventTarget
-from events.senders import Send, SendFailed
+from events.senders import SendFailed
 from tenants import audit
 
-BATCH = 200
 MAX_BACKOFF_S = 30
 MAX_REJECTIONS = 5
-# So many failures in a row count as an outage, whatever the target answers.
-_OUTAGE_FAILURES = 20
-_BATCH_S = 2.0
 _PRUNE_ROWS = 10_000
 
 
@@ -32,39 +28,27 @@ class Backlog:
     lag_s: float
 
 
-def due(target: EventTarget) -> QuerySet[Delivery]:
-    """In order, without the keys that have an event waiting for its retry."""
-    waiting = Delivery.objects.filter(
-        target=target, bucket=OuterRef("bucket"), key=OuterRef("key"), retry_at__gt=Now()
+def untried(target: EventTarget) -> QuerySet[Delivery]:
+    """In order, without the keys that have a failing event."""
+    held = Delivery.objects.filter(
+        target=target, bucket=OuterRef("bucket"), key=OuterRef("key"), retry_at__isnull=False
     )
-    return target.delivery_set.filter(~Exists(waiting), dead=False).order_by("id")
+    return target.delivery_set.filter(~Exists(held), dead=False).order_by("id")
 
 
-def send_batch(target: EventTarget, send: Send) -> int | None:
-    """Deliver the next events; how many, or None if none is due. `SendFailed` for an outage."""
-    events = list(due(target)[:BATCH])
-    delivered: list[int] = []
-    held_back: set[tuple[str, str]] = set()
-    failures, deadline = 0, clock.monotonic() + _BATCH_S
-    try:
-        for event in events:
-            if (event.bucket, event.key) in held_back or clock.monotonic() > deadline:
-                continue
-            try:
-                send({"Records": [event.record]})
-                delivered.append(event.id)
-                failures, target.last_error = 0, ""
-            except SendFailed as error:
-                _record_failure(target, event, error)
-                held_back.add((event.bucket, event.key))
-                failures += 1
-                if error.is_outage or failures >= _OUTAGE_FAILURES:
-                    raise
-    finally:
-        Delivery.objects.filter(id__in=delivered).delete()
-        EventTarget.objects.filter(pk=target.pk).update(last_error=target.last_error)
-        metrics.events_delivered.add((target.name,), by=len(delivered))
-    return len(delivered) if events else None
+def failing(target: EventTarget) -> QuerySet[Delivery]:
+    """The events whose last attempt failed, and that are still being retried."""
+    return target.delivery_set.filter(retry_at__isnull=False)
+
+
+def due_retries(target: EventTarget) -> QuerySet[Delivery]:
+    """The failing events whose back-off is over, longest overdue first."""
+    waiting = failing(target).filter(retry_at__lte=Now())
+    return waiting.exclude(target__retries_after__gt=Now()).order_by("retry_at", "id")
+
+
+def has_due(target: EventTarget) -> bool:
+    return untried(target).exists() or due_retries(target).exists()
 
 
 def prune() -> None:
@@ -110,6 +94,7 @@ def status(target: EventTarget) -> dict[str, object]:
         "tenant": target.tenant.name if target.tenant else None,
         "address": target.address,
         **vars(backlog(target)),
+        "failing": failing(target).count(),
         "last_error": target.last_error,
     }
 
@@ -122,15 +107,16 @@ def measure() -> None:
     metrics.events_lag.values = {(name,): one.lag_s for name, one in found.items()}
 
 
-def _record_failure(target: EventTarget, event: Delivery, error: SendFailed) -> None:
-    attempts, target.last_error = event.attempts + 1, str(error)[:500]
+def record_failure(event: Delivery, error: SendFailed) -> None:
+    """Schedule the event's retry, or make it a dead letter."""
+    attempts = event.attempts + 1
     next_try: dict[str, object] = {
         "retry_at": Now() + timedelta(seconds=min(2 ** min(event.attempts, 10), MAX_BACKOFF_S))
     }
     if error.is_rejection and attempts >= MAX_REJECTIONS:
         next_try = {"retry_at": None, "dead": True, "since": Now()}
     Delivery.objects.filter(pk=event.pk).update(
-        attempts=attempts, last_error=target.last_error, **next_try
+        attempts=attempts, last_error=str(error)[:500], **next_try
     )
 
 

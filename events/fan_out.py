@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import transaction
@@ -27,9 +28,16 @@ log = logging.getLogger(__name__)
 CONSUMER = "events"
 
 
+class Recipient(NamedTuple):
+    """A target, and the canonical id of the only tenant that may use it, if there is one."""
+
+    target_id: UUID
+    owner: str | None
+
+
 def start() -> None:
     """Follow the feed from now on. Call it in the transaction that adds a target."""
-    _lock()
+    lock()
     if not EventTarget.objects.exists():
         feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
         _load_rules()
@@ -38,8 +46,9 @@ def start() -> None:
 @transaction.atomic
 def queue_batch() -> tuple[int, bool]:
     """Queue the events of the next changes: how many, and whether more changes wait."""
-    _lock()
-    targets = {target.name: target for target in EventTarget.objects.select_related("tenant")}
+    lock()
+    rows = EventTarget.objects.values_list("name", "id", "tenant__canonical_id")
+    targets = {name: Recipient(target_id, owner) for name, target_id, owner in rows}
     if not targets:
         FeedCursor.objects.filter(name=CONSUMER).delete()
         return 0, False
@@ -53,7 +62,7 @@ def queue_batch() -> tuple[int, bool]:
     return len(queued), batch.has_more
 
 
-def _deliveries(changes: list[Change], targets: dict[str, EventTarget]) -> Iterator[Delivery]:
+def _deliveries(changes: list[Change], targets: dict[str, Recipient]) -> Iterator[Delivery]:
     buckets = {change.bucket_id for change in changes if isinstance(change, ObjectChange)}
     known = {
         row.pk: Notifications.loads(row.document)
@@ -64,20 +73,23 @@ def _deliveries(changes: list[Change], targets: dict[str, EventTarget]) -> Itera
             if change.table == "bucket_document" and change.row["kind"] == Notifications.KIND:
                 _follow_rules(change, known)
         elif isinstance(change, ObjectChange) and change.bucket_id in known:
-            yield from _of_change(change, known[change.bucket_id], targets)
+            yield from of_change(change, known[change.bucket_id], targets)
 
 
-def _of_change(
-    change: ObjectChange, rules: Notifications, targets: dict[str, EventTarget]
+def of_change(
+    change: ObjectChange, rules: Notifications, targets: dict[str, Recipient]
 ) -> Iterator[Delivery]:
+    """The unsaved deliveries that the rules ask for."""
     event = records.event_name(change)
     for rule in rules.rules:
         target = targets.get(rule.target)
-        if target is None or (target.tenant and target.tenant.canonical_id != rules.owner):
+        if target is None or target.owner not in (None, rules.owner):
             continue  # removed by force, or given to another tenant
         if event and rule.matches(event, change.key):
             record = records.record(change, event, rules.bucket, rules.owner, rule.id)
-            yield Delivery(target=target, bucket=rules.bucket, key=change.key, record=record)
+            yield Delivery(
+                target_id=target.target_id, bucket=rules.bucket, key=change.key, record=record
+            )
 
 
 def _follow_rules(change: RowChange, known: dict[UUID, Notifications]) -> None:
@@ -106,5 +118,6 @@ def _load_rules() -> None:
     )
 
 
-def _lock() -> None:
+def lock() -> None:
+    """Until this transaction ends, nobody else adds to the queue or moves the cursor."""
     statements.rows("SELECT pg_advisory_xact_lock(hashtext('events'))")

@@ -27,6 +27,7 @@ class EventTarget(models.Model):
     # An `events.senders.Destination`, encrypted: URLs hold passwords and tokens.
     secret = models.BinaryField(editable=False)
     last_error = models.TextField(blank=True, default="")
+    retries_after = models.DateTimeField(null=True, help_text="Set when many retries have failed.")
     created = models.DateTimeField(db_default=Now())
 
     class Meta:
@@ -81,3 +82,39 @@ class Delivery(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket}/{self.key}"
+
+
+class SavedDelivery(models.Model):
+    """The journaled copy of a delivery that stayed in the queue for a while; see `checkpoint`."""
+
+    id = models.BigIntegerField(primary_key=True)
+    target_id = models.UUIDField()
+    bucket = models.TextField()
+    key = models.TextField()
+    record = models.JSONField()
+    dead = models.BooleanField()
+    since = models.DateTimeField()
+    last_error = models.TextField(blank=True)
+
+    class Meta:
+        db_table = "event_saved"
+        verbose_name_plural = "saved deliveries"
+
+    def __str__(self) -> str:
+        return f"{self.bucket}/{self.key}"
+
+
+class Checkpoint(models.Model):
+    """One row: the events of all changes up to this position are delivered or saved."""
+
+    id = models.IntegerField(primary_key=True)
+    xid = models.BigIntegerField()
+    change_id = models.BigIntegerField()
+    complete_until = models.DateTimeField(help_text="No later change is older than this.")
+    checked = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "event_checkpoint"
+
+    def __str__(self) -> str:
+        return f"{self.xid}-{self.change_id}"

@@ -1,26 +1,34 @@
-"""Sending one message to a webhook, a Redis stream or a Celery task."""
+"""Sending one message to a webhook, a Redis stream or a Celery task, within a deadline."""
 
 from __future__ import annotations
 
 import hmac
 import ssl
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import orjson
 import urllib3
+from amqp.exceptions import MessageNacked
 from celery import Celery
 from kombu import Connection
 from kombu.exceptions import KombuError
 from redis.exceptions import RedisError
+from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
 
 from core import clock
+from core.io import deadline
 from core.settings.redis_url import RedisAddress
 
+# For the whole exchange of one message, connecting included.
 TIMEOUT_S = 5.0
+# Shorter, so that an unreachable target can be told from a slow answer.
+_CONNECT_TIMEOUT_S = 4.0
+_MAX_CONNECTIONS = 8
+_NO_ROUTE = 312
 _MAX_RESPONSE_BYTES = 64 << 10
 
 Send = Callable[[dict[str, Any]], None]
@@ -38,17 +46,31 @@ class Destination:
 
 
 class SendFailed(Exception):
-    """`status` is the webhook's HTTP status, if it answered."""
+    """`status` is the webhook's HTTP status, if it answered.
 
-    def __init__(self, reason: str, status: int | None = None) -> None:
+    In an outage the target would fail every event. Any other failure may be this event's own.
+    """
+
+    def __init__(self, reason: str, status: int | None = None, *, is_outage: bool = False) -> None:
         super().__init__(reason)
-        # The target would fail other events too.
-        self.is_outage = status in (None, 408, 429, 502, 503, 504)
-        self.is_rejection = not self.is_outage and status is not None and status < 500
+        self.is_outage = is_outage
+        self.is_rejection = status is not None and status < 500 and status not in (408, 429)
+
+
+def _bounded(name: str, send: Send, *, is_outage: bool) -> Send:
+    """`is_outage` says what it means when the deadline passes."""
+
+    def send_in_time(message: dict[str, Any]) -> None:
+        try:
+            deadline.call(name, lambda: send(message), timeout_s=TIMEOUT_S)
+        except deadline.Expired as error:
+            raise SendFailed(f"The {error}.", is_outage=is_outage) from error
+
+    return send_in_time
 
 
 @contextmanager
-def _webhook(destination: Destination) -> Iterator[Send]:
+def _webhook(name: str, destination: Destination) -> Iterator[Send]:
     url = urllib3.util.parse_url(destination.url)
     common = urllib3.make_headers(user_agent="objstore", basic_auth=url.auth and unquote(url.auth))
 
@@ -72,52 +94,67 @@ def _webhook(destination: Destination) -> Iterator[Send]:
             response.read(_MAX_RESPONSE_BYTES)
             response.close()
         except urllib3.exceptions.HTTPError as error:
-            raise SendFailed(str(error)) from error
+            is_outage = isinstance(error, ConnectTimeoutError | NewConnectionError | SSLError)
+            raise SendFailed(str(error), is_outage=is_outage) from error
         if not 200 <= response.status < 300:
             raise SendFailed(f"The webhook answered {response.status}.", response.status)
 
-    with urllib3.PoolManager(retries=False, timeout=urllib3.Timeout(total=TIMEOUT_S)) as pool:
-        yield send
+    timeout = urllib3.Timeout(connect=_CONNECT_TIMEOUT_S, read=TIMEOUT_S)
+    with urllib3.PoolManager(retries=False, timeout=timeout, maxsize=_MAX_CONNECTIONS) as pool:
+        yield _bounded(name, send, is_outage=False)
 
 
 @contextmanager
-def _redis(destination: Destination) -> Iterator[Send]:
+def _redis(name: str, destination: Destination) -> Iterator[Send]:
     def send(message: dict[str, Any]) -> None:
         try:
             client.xadd(destination.stream, {"event": orjson.dumps(message)})
         except (RedisError, OSError) as error:
-            raise SendFailed(str(error)) from error
+            raise SendFailed(str(error), is_outage=True) from error
 
     with RedisAddress.parse(destination.url).client(timeout_s=TIMEOUT_S) as client:
-        yield send
+        yield _bounded(name, send, is_outage=True)
 
 
 @contextmanager
-def _celery(destination: Destination) -> Iterator[Send]:
+def _celery(name: str, destination: Destination) -> Iterator[Send]:
     def send(message: dict[str, Any]) -> None:
         try:
             app.send_task(
                 destination.task,
                 (message,),
                 queue=destination.queue,
+                # The queue is the user's. Declaring it with other arguments would be refused.
+                declare=[],
+                # The broker returns a message that reaches no queue, and that raises here.
+                mandatory=True,
                 connection=broker,
                 retry=False,
                 ignore_result=True,
                 add_to_parent=False,
             )
         except failures as error:
-            raise SendFailed(str(error)) from error
+            reason = str(error) or type(error).__name__
+            if getattr(error, "reply_code", None) == _NO_ROUTE:
+                reason = f"The broker has no queue {destination.queue}. Start its consumer first."
+            raise SendFailed(reason, is_outage=True) from error
 
     # An application of its own: the store's has another broker and a key prefix.
     app = Celery(set_as_current=False, fixups=[])
-    with _broker(destination.url) as broker:
-        failures: tuple[Any, ...] = (
-            KombuError,
-            OSError,
-            *broker.connection_errors,
-            *broker.channel_errors,
-        )
-        yield send
+    broker = _broker(destination.url)
+    failures: tuple[Any, ...] = (
+        KombuError,
+        MessageNacked,
+        OSError,
+        *broker.connection_errors,
+        *broker.channel_errors,
+    )
+    try:
+        yield _bounded(name, send, is_outage=True)
+    finally:
+        # AMQP closes with a handshake.
+        with suppress(*failures):
+            deadline.call(name, broker.release, timeout_s=TIMEOUT_S)
 
 
 def _broker(url: str) -> Connection:
@@ -134,7 +171,7 @@ def _broker(url: str) -> Connection:
     return Connection(url, ssl=tls, connect_timeout=TIMEOUT_S, transport_options=options)
 
 
-SENDERS: dict[str, Callable[[Destination], AbstractContextManager[Send]]] = {
+SENDERS: dict[str, Callable[[str, Destination], AbstractContextManager[Send]]] = {
     "webhook": _webhook,
     "redis": _redis,
     "celery": _celery,

@@ -107,7 +107,7 @@ def remove(name: str, *, force: bool = False, actor: str) -> None:
 
 
 def connect(target: EventTarget) -> AbstractContextManager[Send]:
-    return SENDERS[target.kind](_destination(target))
+    return SENDERS[target.kind](f"event target {target.name}", _destination(target))
 
 
 def send_test(name: str) -> None:

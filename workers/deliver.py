@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
-from events import delivery, targets
+from events import dispatch, targets
 from events.models import EventTarget
 from events.senders import SendFailed
 from jobs.catalogue import DELIVER
 from jobs.step import NotYet, Step
 from workers.context import Context
 from workers.registry import handles
-
-OUTAGE_WAIT_S = 20.0
 
 
 @handles(DELIVER)
@@ -23,9 +22,11 @@ def deliver(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     done = cursor or 0
     try:
-        with targets.connect(target) as send:
-            while (sent := delivery.send_batch(target, send)) is not None:
+        with targets.connect(target) as send, closing(dispatch.send_due(target, send)) as batches:
+            for sent in batches:
                 done += sent
                 yield Step(done=done, cursor=done)
     except SendFailed as error:
-        raise NotYet(f"the target is unavailable: {error}", after_s=OUTAGE_WAIT_S) from error
+        raise NotYet(
+            f"the target is unavailable: {error}", after_s=dispatch.OUTAGE_WAIT_S
+        ) from error

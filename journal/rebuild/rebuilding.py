@@ -6,7 +6,7 @@ Here: the order of things, in one transaction: all or nothing. Not here: the ste
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
@@ -27,6 +27,9 @@ from journal.rebuild.shards import Reconciler
 from storage_nodes.node import keyfile
 from tenants.keyring import keyring
 
+# Runs in the rebuild's transaction once the tables are filled, while the journal is still staged.
+Finisher = Callable[[tables.Connection, history.History, Report], None]
+
 _ONE_SECRET = "SELECT id, secret FROM access_key ORDER BY id LIMIT 1"
 
 
@@ -37,6 +40,7 @@ def rebuild(
     accept_gaps: bool = False,
     without_keys: bool = False,
     nodes: Sequence[str] = (),
+    finishers: Sequence[Finisher] = (),
 ) -> Report:
     """Fill the empty database at `url`; ConfigurationError says why nothing was done.
 
@@ -75,6 +79,8 @@ def rebuild(
         report.notes.append(made)
     with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
         _fill(connection, told, found, report)
+        for finish in finishers:
+            finish(connection, told, report)
         if without_keys:
             connection.execute("DELETE FROM access_key")
         report.secrets = _secrets(connection)

@@ -38,6 +38,9 @@ class Report:
     # On drives, in no journal entry: kept apart, never published, never deleted.
     quarantined: list[str] = field(default_factory=list)
     records_without_entry: list[str] = field(default_factory=list)
+    # Bucket notifications that are queued again, and for each target those that cannot be.
+    events_queued: int = 0
+    events_lost: list[str] = field(default_factory=list)
     secrets: str = ""
     notes: list[str] = field(default_factory=list)
     seconds: float = 0.0

@@ -51,6 +51,7 @@ class EventTargetSerializer(Shape):
     address = Text()
     queued = serializers.IntegerField()
     dead_letters = serializers.IntegerField()
+    failing = serializers.IntegerField(help_text="Queued events that are being retried.")
     lag_s = serializers.FloatField()
     last_error = Text(allow_blank=True)
     secret = Text(required=False, allow_null=True, help_text="Only when the target is saved.")
@@ -148,6 +149,15 @@ class EventTargetTestView(ApiView):
         """Send a test event now."""
         targets.send_test(name)
         return Response(status=204)
+
+
+@route("event-targets/<str:name>/failing")
+class FailingEventListView(ApiView):
+    @extend_schema(parameters=[PageQuery], responses=page_of(DeadLetterSerializer))
+    def get(self, request: Request, name: str) -> Response:
+        """The events that are being retried. Each holds back the later ones of its key."""
+        events = delivery.failing(targets.find(name))
+        return paginate(events, DeadLetterSerializer, self.query(PageQuery))
 
 
 @route("event-targets/<str:name>/dead-letters")

@@ -1,17 +1,23 @@
 """Order, retries, dead letters and replay of events."""
 
+import threading
 from contextlib import suppress
 
 import pytest
+from django.db.models.functions import Now
+from kombu import Connection, Queue
 
 from core import config
-from events import delivery
+from events import delivery, dispatch, senders
 from events.models import Delivery, EventTarget
 from jobs.step import NotYet
 from journal import feed
 from tenants.models import Audit
+from tests.support.commands import run_json
+from tests.support.dripping import HTTP_BODY, HTTP_HEAD, dripping
 from tests.support.journals import settle
-from tests.support.local_store import free_ports
+from tests.support.local_store import free_ports, wait_for
+from tests.support.rabbitmq import SERVER, rabbitmq
 from tests.support.webhook import webhook
 from workers.deliver import deliver
 from workers.events import events
@@ -20,7 +26,8 @@ RULES = {"rules": [{"target": "hook", "events": ["s3:ObjectCreated:*", "s3:Objec
 
 
 @pytest.fixture
-def hook(operator, api, bucket):
+def hook(operator, api, bucket, monkeypatch):
+    monkeypatch.setattr(dispatch, "OVERTAKE_AFTER_S", 60)
     with webhook() as hook:
         operator.post("event-targets", {"name": "hook", "url": hook.url}, expect=201)
         api.put(f"buckets/{bucket}/notifications", RULES, expect=200)
@@ -35,7 +42,7 @@ def write(api, bucket, *keys):
 
 def run(hook):
     """One round, without waiting for back-offs; the keys and sizes received so far."""
-    Delivery.objects.update(retry_at=None)
+    Delivery.objects.exclude(retry_at=None).update(retry_at=Now())
     settle()
     list(events("", None, None))
     with suppress(NotYet):
@@ -50,6 +57,114 @@ def test_a_failing_event_holds_back_only_its_own_key(api, bucket, hook):
 
     hook.status_for = lambda body: 200
     assert run(hook) == [("b", 2), ("a", 0), ("a", 1)]
+
+
+@pytest.mark.parametrize("status", [408, 429, 503])
+def test_events_that_look_like_an_outage_hold_back_no_other_key(
+    operator, api, bucket, hook, status
+):
+    hook.status_for = lambda body: status if b'"key":"bad' in body else 200
+    write(api, bucket, "bad-1", "bad-2", "first")
+    assert run(hook) == [("first", 2)]
+    write(api, bucket, "bad-1", "second")
+    assert run(hook) == [("first", 2), ("second", 1)]
+
+    shown = operator.get("event-targets/hook").json()
+    assert (shown["queued"], shown["failing"]) == (3, 2)
+    assert shown["last_error"].startswith(f"{bucket}/bad-")
+    assert [one["key"] for one in run_json("events", "failing", "hook")] == ["bad-1", "bad-2"]
+    assert len(operator.get("event-targets/hook/failing").json()["results"]) == 2
+
+
+def test_other_keys_overtake_slow_events(api, bucket, hook, monkeypatch):
+    monkeypatch.setattr(senders, "TIMEOUT_S", 60)
+    monkeypatch.setattr(dispatch, "OVERTAKE_AFTER_S", 0.05)
+    has_arrived = threading.Event()
+
+    def status_for(body):
+        if b'"key":"fine' in body:
+            has_arrived.set()
+        return 200 if has_arrived.wait(60) else 500
+
+    hook.status_for = status_for
+    write(api, bucket, "slow-1", "slow-2", "slow-1", "fine")
+
+    received = run(hook)
+    assert sorted(received) == [("fine", 3), ("slow-1", 0), ("slow-1", 2), ("slow-2", 1)]
+    assert received.index(("slow-1", 0)) < received.index(("slow-1", 2))
+
+
+def test_many_failing_events_pause_their_retries_but_not_new_events(api, bucket, hook, monkeypatch):
+    tried = []
+    hook.status_for = lambda body: 200 if b'"key":"new' in body else tried.append(body) or 500
+    write(api, bucket, *"abcdefghij")
+    run(hook)
+    monkeypatch.setattr(dispatch, "OUTAGE_FAILURES", 2)
+    monkeypatch.setattr(dispatch, "OUTAGE_WAIT_S", 300)
+    run(hook)
+    assert len(tried) < 20
+    tried.clear()
+
+    write(api, bucket, "new")
+    assert (run(hook), tried) == ([("new", 0)], [])
+
+
+def test_a_target_that_fails_every_event_backs_off(api, bucket, hook, monkeypatch):
+    monkeypatch.setattr(dispatch, "OUTAGE_FAILURES", 2)
+    hook.status_for = lambda body: 503
+    write(api, bucket, *"abcd")
+    settle()
+    list(events("", None, None))
+
+    with pytest.raises(NotYet, match="503"):
+        list(deliver("hook", None, None))
+    assert Delivery.objects.filter(attempts=0).count() == 2
+
+
+@pytest.mark.parametrize(
+    ("kind", "scheme", "start"),
+    [
+        ("webhook", "http", HTTP_HEAD),
+        ("webhook", "http", HTTP_BODY),
+        ("redis", "redis", b"+"),
+        ("celery", "redis", b"+"),
+        ("celery", "amqp", b"\x01\x00\x00\x00\x01\x00\x00"),
+    ],
+)
+def test_a_target_that_drips_its_answer_is_cut_off(
+    operator, api, bucket, hook, monkeypatch, kind, scheme, start
+):
+    monkeypatch.setattr(senders, "TIMEOUT_S", 0.5)
+    with dripping(start) as peer:
+        url = f"{scheme}://127.0.0.1:{peer.port}"
+        operator.put("event-targets/hook", {"kind": kind, "url": url, "task": "t"}, expect=200)
+        write(api, bucket, "a")
+        run(hook)
+
+        assert Delivery.objects.get().attempts == 1
+        wait_for(lambda: not peer.connected(), "the connection to be closed")
+
+
+@pytest.mark.skipif(not SERVER.exists(), reason="NOT TESTED: rabbitmq-server is not installed")
+def test_a_celery_target_uses_the_users_queue_as_it_is(
+    operator, api, bucket, hook, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(senders, "TIMEOUT_S", 60)
+    with rabbitmq(tmp_path) as url, Connection(url) as broker:
+        target = {"kind": "celery", "url": url, "task": "app.uploaded", "queue": "uploads"}
+        operator.put("event-targets/hook", target, expect=200)
+        write(api, bucket, "a")
+        run(hook)
+        assert "no queue uploads" in Delivery.objects.get().last_error
+
+        queue = Queue("uploads", queue_arguments={"x-queue-type": "quorum"})(broker.channel())
+        queue.declare()
+        run(hook)
+
+        assert not Delivery.objects.exists()
+        message = wait_for(lambda: queue.get(accept=["json"]), "the task")
+        assert message.headers["task"] == "app.uploaded"
+        assert message.payload[0][0]["Records"][0]["s3"]["object"]["key"] == "a"
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from core import config as configuration
+from events.recovery import restore_queue
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
 from storage_nodes.formats.shard_name import JournalName
@@ -51,7 +52,7 @@ class Source:
         """What the drives alone tell, without some of them."""
         paths = spill(self.storage, self.below / str(len(list(self.below.glob("*")))))
         given = [path for number, path in paths.items() if number not in without]
-        return rebuild(self.target, given, accept_gaps=accept_gaps)
+        return rebuild(self.target, given, accept_gaps=accept_gaps, finishers=[restore_queue])
 
     def journal(self, kind: str = "jrn") -> list[JournalName]:
         found = {

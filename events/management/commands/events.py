@@ -1,4 +1,4 @@
-"""`manage.py events add|list|test|remove|dead-letters|retry|discard`."""
+"""`manage.py events add|list|test|remove|failing|dead-letters|retry|discard`."""
 
 from dataclasses import fields
 
@@ -16,10 +16,11 @@ class Command(NounCommand):
         add = self.verb("add", self.add, "Register a target.")
         remove = self.verb("remove", self.remove, "Remove a target that is no longer used.")
         dead = self.verb("dead-letters", self.dead_letters, "List the events that were given up.")
+        failing = self.verb("failing", self.failing, "List the events that are being retried.")
         test = self.verb("test", self.test, "Send a test event now.")
         retry = self.verb("retry", self.resolve, "Queue a target's dead letters again.")
         discard = self.verb("discard", self.resolve, "Delete a target's dead letters.")
-        for verb in (add, remove, dead, test, retry, discard):
+        for verb in (add, remove, dead, failing, test, retry, discard):
             verb.add_argument("name")
         add.add_argument("--kind", choices=EventTarget.Kind.values, default="webhook")
         add.add_argument(
@@ -36,7 +37,8 @@ class Command(NounCommand):
         remove.add_argument(
             "--force", action="store_true", help="Even if rules name it; discards its events."
         )
-        dead.add_argument("--limit", type=number(1, 100_000, int), default=100)
+        for verb in (dead, failing):
+            verb.add_argument("--limit", type=number(1, 100_000, int), default=100)
 
     def list_targets(self, options: Options) -> Answer:
         return [delivery.status(target) for target in EventTarget.objects.order_by("name")]
@@ -65,6 +67,11 @@ class Command(NounCommand):
         dead = targets.find(options["name"]).delivery_set.filter(dead=True).order_by("id")
         columns = ("id", "bucket", "key", "attempts", "since", "last_error")
         return [dict(row) for row in dead.values(*columns)[: options["limit"]]]
+
+    def failing(self, options: Options) -> Answer:
+        events = delivery.failing(targets.find(options["name"])).order_by("id")
+        columns = ("id", "bucket", "key", "attempts", "since", "retry_at", "last_error")
+        return [dict(row) for row in events.values(*columns)[: options["limit"]]]
 
     def resolve(self, options: Options) -> Answer:
         action = delivery.retry if options["verb"] == "retry" else delivery.discard

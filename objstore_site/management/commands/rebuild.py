@@ -20,6 +20,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from core.config import config, environment
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
+from events.recovery import restore_queue
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
 from journal.rebuild.server import serve
@@ -84,6 +85,7 @@ class Command(BaseCommand):
                 accept_gaps=options["accept_gaps"],
                 without_keys=options["without_keys"],
                 nodes=options["node"],
+                finishers=[restore_queue],
             )
         except StoreError as why:
             raise CommandError(why.message) from None
@@ -138,6 +140,8 @@ def told(report: Report) -> str:
         f"Shards: {report.shards_verified} verified, {report.shards_missing} missing (repair is"
         f" queued), {report.shards_moved} relocated, {report.shards_restored} from trash.",
     ]
+    if report.events_queued:
+        lines.append(f"Events: {report.events_queued} queued again; some may arrive twice.")
     for title, listed in (
         ("Missing drives", report.drives_missing),
         ("Directories that are not drives", report.directories_refused),
@@ -150,6 +154,7 @@ def told(report: Report) -> str:
         ("Unreadable segments", report.segments_lost),
         ("Quarantined files", report.quarantined),
         ("Records without a journal entry", report.records_without_entry),
+        ("Events that are not sent again", report.events_lost),
         ("Notes", report.notes),
     ):
         if listed:
