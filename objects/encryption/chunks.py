@@ -34,16 +34,29 @@ def _cipher(data_key: bytes, salt: bytes, number: int, size: int) -> AESGCM:
 
 
 class Encryptor:
-    """One attempt to write one stream of `size` bytes."""
+    """One attempt to write one stream of `size` bytes.
+
+    With `salt` it writes only `part` of the stream, which starts at a chunk and ends with one.
+    Every attempt at that part must then be fed the same plaintext, since the nonces repeat.
+    """
 
     __slots__ = ("_cipher", "_index", "_left", "_pending", "_salt", "stored_size")
 
-    def __init__(self, data_key: bytes, number: int, size: int) -> None:
-        self._salt = os.urandom(SALT_BYTES)
+    def __init__(
+        self,
+        data_key: bytes,
+        number: int,
+        size: int,
+        *,
+        salt: bytes | None = None,
+        part: range | None = None,
+    ) -> None:
+        part = range(size) if part is None else part
+        self._salt = salt or os.urandom(SALT_BYTES)
         self._cipher = _cipher(data_key, self._salt, number, size)
-        self.stored_size = stored_size(size)
-        self._index = 0
-        self._left = size
+        self.stored_size = stored_size(len(part))
+        self._index = part.start // PIECE_BYTES
+        self._left = len(part)
         self._pending = bytearray()
 
     def feed(self, plaintext: Buffer) -> bytes:
