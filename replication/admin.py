@@ -8,7 +8,17 @@ from django.http import HttpRequest
 
 from django_common.admin_base import ReadOnlyAdmin, actor
 from replication import links
-from replication.models import Import, Link, PlainReplica, Remote, Transfer
+from replication.models import (
+    Import,
+    ImportItem,
+    Link,
+    PlainReplica,
+    Remote,
+    Resync,
+    Selection,
+    Tombstone,
+    Transfer,
+)
 
 
 @admin.register(Remote)
@@ -62,3 +72,29 @@ class PlainReplicaAdmin(ReadOnlyAdmin):
 class ImportAdmin(ReadOnlyAdmin):
     list_display = ("remote", "tenant", "copied_versions", "copied_bytes", "created", "finished")
     search_fields = ("remote__name",)
+
+
+@admin.register(ImportItem)
+class ImportItemAdmin(ReadOnlyAdmin):
+    list_display = ("id", "run", "key", "size", "attempts", "last_error")
+    list_select_related = ("run__remote",)
+    search_fields = ("=key",)
+
+
+@admin.register(Selection)
+class SelectionAdmin(ReadOnlyAdmin):
+    list_display = fields = ("version_id", "link_id")
+    readonly_fields = ("link_id",)
+    search_fields = ("=version_id",)
+
+
+@admin.register(Resync)
+class ResyncAdmin(ReadOnlyAdmin):
+    list_display = ("bucket", "backfill")
+    search_fields = ("bucket__name",)
+
+
+@admin.register(Tombstone)
+class TombstoneAdmin(ReadOnlyAdmin):
+    list_display = ("id", "bucket_id", "marker")
+    search_fields = ("=bucket_id",)

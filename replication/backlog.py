@@ -1,14 +1,15 @@
-"""The backlog of each link: filled from the change feed, and reflected in versions' status."""
+"""The backlog of each link, and the status of versions. Triggers write it (sql/backlog.sql)."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterator
-from uuid import UUID
+from collections.abc import Collection, Iterable, Iterator
+from uuid import UUID, uuid4
 
 from django.db import transaction
+from django.db.models import F
 
-from buckets.configuration.replication import PENDING, ReplicationConfiguration
+from buckets.configuration.replication import ReplicationConfiguration
 from buckets.models import BucketDocument
 from core.errors import ResyncRequired
 from django_common import statements
@@ -17,42 +18,45 @@ from jobs.enqueue import enqueue
 from jobs.models import FeedCursor
 from journal import feed
 from journal.changes import ObjectChange
-from objects.models import Version
-from replication.models import Link, Transfer
+from replication.models import Link, Resync, Transfer
 
 log = logging.getLogger(__name__)
 
 CONSUMER = "replication"
 # The origin of changes that replication makes. They are never passed on, so nothing loops.
 ORIGIN = "replication"
+# `settle_replication` in sql/backlog.sql has the same number.
 FAILED_AFTER = 3
+# More transfers than a link can send in the seconds that a rebuild or a failover loses.
+_MAYBE_SENT = 10_000
 
 _REPLICATED = frozenset(("amended_at", "lock_until", "lock_hold"))
-_KINDS = ("put", "complete", "marker", "delete", "amend")
 _LOCK_KEYS = """
     SELECT pg_advisory_xact_lock(id) FROM (
-        SELECT DISTINCT lock_key(bucket_id, key) AS id
-          FROM version WHERE id = ANY (%s) ORDER BY 1) keys
+        SELECT lock_key(bucket_id, key) AS id FROM version WHERE id = ANY (%s)
+        UNION SELECT lock_key(%s, key) FROM unnest(%s::text[]) key ORDER BY 1) keys
 """
-_SET_STATUS = f"""
-    SELECT revise_version(v, jsonb_build_object('replication', status))
-      FROM version v, LATERAL (
-           SELECT CASE WHEN max(attempts) >= {FAILED_AFTER} THEN 'FAILED'
-                       WHEN count(*) > 0 THEN 'PENDING' ELSE %s::text END AS status
-             FROM replication_transfer WHERE version_id = v.id AND action <> 'delete') backlog
-     WHERE v.id = ANY (%s) AND replication IS DISTINCT FROM 'REPLICA'
-       AND replication IS DISTINCT FROM status
+_AMEND_AGAIN = """
+    SELECT adopt_version(v), (SELECT count(queue_transfer(link_id, 'amend', v, false))
+                                FROM wanted_links(v, v.tags) WHERE NOT is_tracked)
+      FROM version v WHERE id = ANY (%s) AND replication IS NOT NULL
 """
 
 
 def start() -> None:
     """Follow the feed from now on. Call it in the transaction that adds a link."""
-    _lock()
+    lock()
     if not Link.objects.exists():
         feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
 
 
-def resync(bucket_id: UUID) -> None:
+@transaction.atomic
+def resync(bucket_id: UUID, backfill: Iterable[str] = ()) -> None:
+    """Queue a pass over the bucket. `backfill` names destinations that get existing objects."""
+    lock()
+    earlier = Resync.objects.filter(bucket_id=bucket_id).values_list("backfill", flat=True).first()
+    wanted = {"token": uuid4(), "backfill": sorted({*backfill, *(earlier or ())})}
+    Resync.objects.update_or_create(bucket_id=bucket_id, defaults=wanted)
     enqueue(REPLICATION_RESYNC, bucket_id)
 
 
@@ -65,82 +69,92 @@ def rules_of(bucket_id: UUID) -> ReplicationConfiguration | None:
 
 @transaction.atomic
 def fill() -> tuple[int, bool]:
-    """Queue the next changes: how many transfers, and whether more changes wait."""
-    _lock()
+    """Read the change feed: how many transfers it added, and whether more changes wait.
+
+    A gap in it shows that the database was rebuilt or restored. Its changes matter only to links of
+    an earlier release, for which no trigger has queued them.
+    """
+    lock()
     if not Link.objects.exists():
         FeedCursor.objects.filter(name=CONSUMER).delete()
         return 0, False
+    untracked = set(Link.objects.filter(is_tracked=False).values_list("bucket_id", flat=True))
     try:
-        batch = feed.read(CONSUMER, kinds=_KINDS, limit=2000)
+        batch = feed.read(CONSUMER, kinds=("delete", "amend") if untracked else (), limit=2000)
     except ResyncRequired as error:
-        log.warning("Replication compares all destinations: %s", error.message)
+        log.warning("Replication checks all backlogs: %s", error.message)
         feed.resume(CONSUMER)
-        for bucket_id in sorted(set(Link.objects.values_list("bucket_id", flat=True))):
-            resync(bucket_id)
+        _after_gap()
         return 0, True
-    by_bucket: dict[UUID, list[ObjectChange]] = {}
-    for change in batch.changes:
-        if isinstance(change, ObjectChange) and _action(change):
-            by_bucket.setdefault(change.bucket_id, []).append(change)
-    queued = [
-        one for bucket_id, changes in by_bucket.items() for one in _transfers(bucket_id, changes)
+    changes = [
+        change
+        for change in batch.changes
+        if isinstance(change, ObjectChange)
+        and change.bucket_id in untracked
+        and _is_replicated(change)
     ]
-    Transfer.objects.bulk_create(queued, batch_size=1000)
+    amended = [change.version_id for change in changes if change.kind == "amend"]
+    if amended:
+        statements.rows(_AMEND_AGAIN, amended)
+    deletes = Transfer.objects.bulk_create(_deletes(changes))
     feed.acknowledge(batch)
-    return len(queued), batch.has_more
+    if not batch.has_more:
+        begun = Resync.objects.filter(bucket_id__in=untracked).values_list("bucket_id", flat=True)
+        for bucket_id in sorted(untracked.difference(begun)):
+            resync(bucket_id)
+    return len(amended) + len(deletes), batch.has_more
 
 
-def lock_keys(version_ids: Collection[UUID]) -> None:
-    """Call it first in a transaction: the feed orders a key's changes by when they got the lock."""
+def lock_keys(
+    version_ids: Collection[UUID], bucket_id: UUID | None = None, keys: Collection[str] = ()
+) -> None:
+    """Lock the keys of these versions, and these keys of a bucket. Call it first in a transaction.
+
+    The feed orders a key's changes by when they got the lock, and so does the backlog.
+    """
     statements.changed("SET LOCAL enable_seqscan = off; SET LOCAL jit = off")
-    statements.rows(_LOCK_KEYS, list(version_ids))
+    statements.rows(_LOCK_KEYS, list(version_ids), bucket_id, list(keys))
 
 
-def set_status(version_ids: Collection[UUID], when_sent: str | None) -> None:
-    """Derive the status of locked versions from their transfers; `when_sent` if they have none."""
-    statements.rows(_SET_STATUS, when_sent, list(version_ids))
+def set_status(version_ids: Collection[UUID]) -> None:
+    """Derive the status of versions whose keys are locked from their transfers and selections."""
+    statements.rows("SELECT settle_replication(id) FROM unnest(%s::uuid[]) id", list(version_ids))
 
 
-def _action(change: ObjectChange) -> str | None:
+def lock() -> None:
+    """Until the transaction ends, nobody else edits links, requests a resync or reads the feed."""
+    statements.rows("SELECT pg_advisory_xact_lock(hashtext('replication'))")
+
+
+def _after_gap() -> None:
+    for link in Link.objects.all():
+        oldest = link.transfer_set.order_by("id").values("id")[:_MAYBE_SENT]
+        Transfer.objects.filter(id__in=oldest, attempted_at=None).update(attempted_at=F("since"))
+    for bucket_id in sorted(set(Link.objects.values_list("bucket_id", flat=True))):
+        resync(bucket_id)
+
+
+def _is_replicated(change: ObjectChange) -> bool:
     context = change.context
-    if context and context.origin == ORIGIN:
-        return None
-    if change.kind == "amend":
-        return None if _REPLICATED.isdisjoint(change.body["set"]) else "amend"
-    if change.kind == "delete":
-        # Each side applies its own lifecycle rules.
-        return None if context and context.operation == "lifecycle" else "delete"
-    return "put" if change.body.get("replication") == PENDING else None
+    if context and (context.origin == ORIGIN or context.operation == "lifecycle"):
+        return False
+    return change.kind == "delete" or not _REPLICATED.isdisjoint(change.body["set"])
 
 
-def _transfers(bucket_id: UUID, changes: list[ObjectChange]) -> Iterator[Transfer]:
-    links = dict(Link.objects.filter(bucket_id=bucket_id).values_list("destination", "id"))
-    rules = rules_of(bucket_id) if links else None
-    if rules is None:
-        return
-    amended = [change.body["id"] for change in changes if change.kind == "amend"]
-    tags = dict(
-        Version.objects.filter(id__in=amended).exclude(replication=None).values_list("id", "tags")
-    )
-    for change in changes:
-        action, body = str(_action(change)), change.body
-        version_id = UUID(body.get("source_id") or body["id"] if action == "delete" else body["id"])
-        if action == "amend" and version_id not in tags:
-            continue
-        given = tags[version_id] if action == "amend" else body.get("tags", {})
-        for arn, rule in rules.matching(change.key, given).items():
-            wanted = {"marker": rule.delete_markers, "delete": rule.version_deletes}
-            if arn in links and wanted.get(change.kind, True):
-                size = body.get("size", 0) if action == "put" else 0
+def _deletes(changes: list[ObjectChange]) -> Iterator[Transfer]:
+    deletes = [change for change in changes if change.kind == "delete"]
+    for link in Link.objects.filter(is_tracked=False) if deletes else ():
+        rules = rules_of(link.bucket_id)
+        for change in deletes:
+            if rules is None or change.bucket_id != link.bucket_id:
+                continue
+            rule = rules.matching(change.key, {}).get(link.destination)
+            if rule is not None and rule.version_deletes:
                 yield Transfer(
-                    link_id=links[arn],
-                    action=action,
+                    link=link,
+                    action=Transfer.Action.DELETE,
                     key=change.key,
-                    version_id=version_id,
-                    size=size,
+                    version_id=change.body.get("source_id") or change.body["id"],
+                    is_marker=not change.body["size"],  # the change does not say; a marker waits
                     since=change.at,
                 )
-
-
-def _lock() -> None:
-    statements.rows("SELECT pg_advisory_xact_lock(hashtext('replication'))")

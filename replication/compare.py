@@ -9,26 +9,33 @@ from uuid import UUID
 
 from django.db import transaction
 
-from buckets.configuration.replication import (
-    COMPLETED,
-    FAILED,
-    PENDING,
-    REPLICA,
-    ReplicationConfiguration,
-    ReplicationRule,
-)
+from buckets.configuration.replication import PENDING, REPLICA, ReplicationConfiguration
+from django_common import statements
 from replication import backlog, inventory
 from replication.inventory import Entry, Report
-from replication.models import Link, Transfer
+from replication.models import Link, Selection, Transfer
 from replication.targets.base import Target
 
 KEYS_PER_STEP = 200
 
+_PUTS = (Transfer.Action.PUT, Transfer.Action.REPAIR, Transfer.Action.REORDER)
+_EXPIRED = """
+    SELECT id::text FROM version
+     WHERE id = ANY (%s::uuid[]) AND headers = lifecycle_marker_headers()
+"""
+_QUEUE = """
+    SELECT select_version(%(link)s, v.id), queue_transfer(%(link)s, %(action)s, v, false)
+      FROM version v WHERE id = %(version)s AND NOT EXISTS (
+           SELECT FROM replication_transfer WHERE link_id = %(link)s AND version_id = v.id
+              AND (action = 'amend') = (%(action)s = 'amend'))
+"""
+
 
 class Comparison:
-    """`mode` is compare, resync or repair. Only a repair undoes deletes at the destination.
+    """`mode` is compare or repair. A repair undoes deletes at the destination.
 
-    Nothing is ever deleted: versions that only the destination has are reported as `extra`.
+    A version is expected there if the rules selected it for the link, or with `everything` if they
+    match it now. Nothing is ever deleted: what only the destination has is reported as `extra`.
     """
 
     def __init__(
@@ -42,7 +49,11 @@ class Comparison:
     ) -> None:
         self._link, self._rules, self._target = link, rules, target
         self._report, self._mode, self._everything = report, mode, everything
-        self._needed: dict[UUID, Transfer] = {}
+        self._needed: dict[Entry, str] = {}
+        # Ids of the step's versions: selected for the link, still queued, and made by lifecycle.
+        self._selected: set[str] = set()
+        self._queued: set[str] = set()
+        self._expired: set[str] = set()
 
     def steps(self, after: str) -> Iterator[str]:
         """Compare the keys after one; yields the last key of each step."""
@@ -51,12 +62,22 @@ class Comparison:
         )
         compare = self._versions if self._target.keeps_identity else self._current
         while step := list(islice(keys, KEYS_PER_STEP)):
+            self._load([entry for _, ours, _ in step for entry in ours])
             for _, ours, theirs in step:
                 compare(ours, theirs)
-            if self._mode != "compare":
+            if self._mode == "repair":
                 self._queue()
             self._needed.clear()
             yield step[-1][0]
+
+    def _load(self, entries: list[Entry]) -> None:
+        ids = [entry.id for entry in entries]
+        selected = Selection.objects.filter(link=self._link, version_id__in=ids)
+        self._selected = {str(one) for one in selected.values_list("version_id", flat=True)}
+        queued = self._link.transfer_set.filter(version_id__in=ids, action__in=_PUTS)
+        self._queued = {str(one) for one in queued.values_list("version_id", flat=True)}
+        markers = [entry.id for entry in entries if entry.is_marker]
+        self._expired = {row[0] for row in statements.rows(_EXPIRED, markers)}
 
     def _versions(self, ours: list[Entry], theirs: list[Entry]) -> None:
         there = {one.identity: one for one in theirs}
@@ -65,20 +86,20 @@ class Comparison:
             self._report.compared += 1
             other = there.get(entry.identity)
             if other is None:
-                self._found("pending" if entry.status == PENDING else "missing", entry, "put")
+                self._absent("missing", entry)
             elif (other.size, other.etag) != (entry.size, entry.etag):
                 self._found("different", entry)
             elif other.tags != entry.tags:
-                self._found("tags", entry, "amend")
+                self._found("tags", entry, Transfer.Action.AMEND)
             elif (
                 entry.legal_hold > other.legal_hold
                 or entry.retained_until_s > other.retained_until_s
             ):
-                self._found("lock", entry, "amend")
-            elif entry.status not in (COMPLETED, REPLICA):
-                self._need(entry, "amend")  # only to settle its status
+                self._found("lock", entry, Transfer.Action.AMEND)
+            elif entry.status != REPLICA and entry.id not in self._selected:
+                self._needed[entry] = Transfer.Action.AMEND  # only to select it
         for other in theirs:
-            if other.identity not in here and _rule(self._rules, self._link, other):
+            if other.identity not in here and self._matches(other):
                 self._found("extra", other)
         if [one for one in here if one in there] != [one for one in there if one in here]:
             self._found("order", ours[0])
@@ -86,9 +107,9 @@ class Comparison:
     def _current(self, ours: list[Entry], theirs: list[Entry]) -> None:
         expected = list(filter(self._is_expected, ours))
         for entry in reversed(expected):
-            if entry.status not in (COMPLETED, REPLICA):
-                self._need(entry, "put")
-        if not ours and _rule(self._rules, self._link, theirs[0]):
+            if entry.id in self._queued or entry.id not in self._selected:
+                self._needed[entry] = Transfer.Action.PUT
+        if not ours and self._matches(theirs[0]):
             self._found("extra", theirs[0])
         if not expected:
             return
@@ -104,62 +125,38 @@ class Comparison:
                 and (not has_md5 or entry.etag == other.etag)
             )
         if not is_same:
-            problem = "different" if other else "missing"
-            self._found("pending" if entry.status == PENDING else problem, entry, "put")
+            self._absent("different" if other else "missing", entry)
 
     def _is_expected(self, entry: Entry) -> bool:
-        rule = _rule(self._rules, self._link, entry)
-        if rule is None or self._everything:
-            return rule is not None
-        return entry.status != REPLICA and (entry.status is not None or rule.existing_objects)
+        if entry.id in self._selected and (self._everything or entry.status != REPLICA):
+            return True
+        return self._everything and entry.id not in self._expired and self._matches(entry)
+
+    def _matches(self, entry: Entry) -> bool:
+        rule = self._rules.matching(entry.key, json.loads(entry.tags)).get(self._link.destination)
+        return rule is not None and (rule.delete_markers or not entry.is_marker)
+
+    def _absent(self, problem: str, entry: Entry) -> None:
+        # Its status was read before the destination was, and it may have arrived in between.
+        is_pending = entry.status == PENDING
+        self._found("pending" if is_pending else problem, entry)
+        has_just_arrived = (
+            is_pending and entry.id in self._selected and entry.id not in self._queued
+        )
+        if self._target.keeps_identity or not has_just_arrived:  # a plain server would get it twice
+            self._needed[entry] = Transfer.Action.REPAIR
 
     def _found(self, problem: str, entry: Entry, action: str | None = None) -> None:
         self._report.add(problem, key=entry.key, version=entry.id.replace("-", ""))
         if action:
-            self._need(entry, "repair" if (action, self._mode) == ("put", "repair") else action)
-
-    def _need(self, entry: Entry, action: str) -> None:
-        size = 0 if action == "amend" else entry.size
-        self._needed[UUID(entry.id)] = Transfer(
-            link=self._link, action=action, key=entry.key, version_id=entry.id, size=size
-        )
+            self._needed[entry] = action
 
     @transaction.atomic
     def _queue(self) -> None:
-        backlog.lock_keys(self._needed)
-        queued = self._link.transfer_set.filter(version_id__in=list(self._needed)).exclude(
-            action="delete"
-        )
-        queued.update(retry_at=None)
-        known = set(queued.values_list("version_id", flat=True))
-        Transfer.objects.bulk_create(one for id_, one in self._needed.items() if id_ not in known)
-        backlog.set_status(self._needed, COMPLETED)
-
-
-def clear_abandoned(bucket_id: UUID, after: str) -> Iterator[str]:
-    """Clear the status of unsent versions that no rule matches any more, so they can expire."""
-    keys = inventory.by_key(inventory.entries(bucket_id, after), ())
-    while step := list(islice(keys, KEYS_PER_STEP)):
-        rules = backlog.rules_of(bucket_id)
-        ids = [
-            UUID(entry.id)
-            for _, entries, _ in step
-            for entry in entries
-            if entry.status in (PENDING, FAILED) and not (rules and _rules(rules, entry))
-        ]
-        with transaction.atomic():
-            backlog.lock_keys(ids)
-            Transfer.objects.filter(version_id__in=ids).exclude(action="delete").delete()
-            backlog.set_status(ids, None)
-        yield step[-1][0]
-
-
-def _rules(rules: ReplicationConfiguration, entry: Entry) -> dict[str, ReplicationRule]:
-    matching = rules.matching(entry.key, json.loads(entry.tags))
-    return {
-        arn: rule for arn, rule in matching.items() if rule.delete_markers or not entry.is_marker
-    }
-
-
-def _rule(rules: ReplicationConfiguration, link: Link, entry: Entry) -> ReplicationRule | None:
-    return _rules(rules, entry).get(link.destination)
+        ids, link = [UUID(entry.id) for entry in self._needed], self._link
+        backlog.lock_keys(ids)
+        keys = {entry.key for entry in self._needed}
+        link.transfer_set.filter(key__in=keys).exclude(retry_at=None).update(retry_at=None)
+        for entry, action in self._needed.items():
+            statements.rows(_QUEUE, link=link.id, action=str(action), version=entry.id)
+        backlog.set_status(ids)

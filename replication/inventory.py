@@ -10,9 +10,12 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django_common import statements
+from replication.errors import Refused
 
 PAGE = 1000
 MAX_FINDINGS = 1000
+# A key's versions are held in memory, and a faulty server may list one key without end.
+MAX_KEY_VERSIONS = 2_000_000
 # With this rank, a page starts after all versions of its key.
 AFTER_KEY = 0
 
@@ -82,4 +85,6 @@ def by_key(left: Iterable[Any], right: Iterable[Any]) -> Iterator[tuple[str, lis
         sides: tuple[list[Any], list[Any]] = ([], [])
         for side, one in pairs:
             sides[side].append(one)
+            if len(sides[side]) > MAX_KEY_VERSIONS:
+                raise Refused(f"The key {key!r} has more than {MAX_KEY_VERSIONS:,} versions.")
         yield key, *sides

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Count, Min, Q, QuerySet, Sum
+from django.db.models import Count, F, Min, Q, QuerySet, Sum
 
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
 from buckets.models import ENABLED, Bucket
@@ -22,7 +23,7 @@ from objects.access.request import AccessRequest, Client
 from objects.metadata.found import Found
 from objects.services import buckets
 from replication import backlog
-from replication.models import Link, Remote
+from replication.models import Link, Remote, Transfer
 from tenants import audit
 
 _CLASS_NAME = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
@@ -57,6 +58,7 @@ def configure(found: Found, rules: ReplicationConfiguration | None) -> None:
     """Replace or remove the rules, which have passed `check`. A removed link loses its backlog."""
     with buckets.changing(found) as bucket:
         if rules is None:
+            backlog.lock()
             buckets.unconfigure(found, ReplicationConfiguration)
         elif bucket.versioning != ENABLED:
             raise InvalidRequest("Versioning must be enabled on a bucket to replicate it.")
@@ -64,7 +66,8 @@ def configure(found: Found, rules: ReplicationConfiguration | None) -> None:
             backlog.start()
             buckets.configure(found, rules)
         wanted = rules.destinations if rules else set()
-        Link.objects.filter(bucket_id=bucket.id).exclude(destination__in=wanted).delete()
+        unwanted = Link.objects.filter(bucket_id=bucket.id).exclude(destination__in=wanted)
+        removed, _ = unwanted.delete()
         # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
         others = Link.objects.exclude(remote=None).exclude(bucket__tenant_id=bucket.tenant_id)
         if taken := others.filter(destination__in=wanted).first():
@@ -74,9 +77,10 @@ def configure(found: Found, rules: ReplicationConfiguration | None) -> None:
                 bucket_id=bucket.id, destination=arn, remote=remote_of(bucket, arn)
             )
         before = bucket.configuration.get(ReplicationConfiguration)
+        backfill = rules.backfill_since(before) if rules else set()
         # Finds existing objects, and clears the status of what is no longer to be sent.
-        if before != rules and (before or (rules and any(r.existing_objects for r in rules.rules))):
-            backlog.resync(bucket.id)
+        if removed or backfill:
+            backlog.resync(bucket.id, backfill)
 
 
 def remote_of(bucket: BucketView, arn: str) -> Remote | None:
@@ -115,10 +119,10 @@ def verify(link: Link, *, repair: bool = False, everything: bool = False, actor:
 
 
 def status(link: Link) -> dict[str, Any]:
-    """The lag of one link. Changes enter the backlog within about a second."""
+    """The lag of one link."""
     found = link.transfer_set.aggregate(
         objects=Count("id"),
-        bytes=Sum("size", default=0),
+        bytes=Sum(F("size") - F("sent_bytes"), default=0),
         oldest=Min("since"),
         failed=Count("id", filter=Q(attempts__gte=backlog.FAILED_AFTER)),
     )
@@ -132,6 +136,11 @@ def status(link: Link) -> dict[str, Any]:
         "failed_objects": found["failed"],
         "last_error": link.last_error,
     }
+
+
+def failures(links: Iterable[Link]) -> QuerySet[Transfer]:
+    """The changes whose last attempt failed."""
+    return Transfer.objects.filter(link__in=links).exclude(last_error="").select_related("link")
 
 
 def all_links() -> QuerySet[Link]:

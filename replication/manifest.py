@@ -11,10 +11,12 @@ from msgspec import Meta
 
 from core.errors import InvalidArgument
 from core.hashing.checksums import ALGORITHMS
-from objects.encryption.chunks import stored_size
+from objects.encryption.chunks import PIECE_BYTES, stored_size
 from objects.encryption.envelope import SSE_C
 
+# Version 1 senders require exactly this, so later versions are listed in a header of their own.
 PROTOCOL = 1
+VERSIONS_HEADER, VERSIONS = "x-objstore-replication-versions", "1, 2"
 SUBRESOURCE = "objstore-replica"
 DIGEST_HEADER = "x-amz-objstore-manifest-sha256"
 MAX_MANIFEST_BYTES = 2 << 20
@@ -63,6 +65,21 @@ class ObjectLock(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_
             raise ValueError("lock_until is out of range")
 
 
+class Piece(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Version 2: one piece of a large put. Without `offset` it asks how much has arrived."""
+
+    # Of every piece but the last. It holds whole chunks of an encrypted stream.
+    size: Annotated[int, Meta(ge=PIECE_BYTES, le=8 << 30, multiple_of=PIECE_BYTES)]
+    offset: Annotated[int, Meta(ge=0)] | None = None
+
+
+class Progress(msgspec.Struct, kw_only=True):
+    """Version 2: the answer to a request with a piece."""
+
+    received: Annotated[int, Meta(ge=0)]
+    is_complete: bool = False
+
+
 class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """A delete has only `action` and `identity`."""
 
@@ -85,6 +102,7 @@ class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_de
     amended_at: _Time | None = None
     encryption: Encryption | None = None
     lock: ObjectLock | None = None
+    piece: Piece | None = None
 
     def __post_init__(self) -> None:
         if self.identity.int == 0:
@@ -101,6 +119,21 @@ class Manifest(msgspec.Struct, kw_only=True, forbid_unknown_fields=True, omit_de
             raise ValueError("the sizes of the parts must add up to size")
         if self.checksums and self.checksums.algorithm not in ALGORITHMS:
             raise ValueError("the checksum's algorithm is unknown")
+        if self.piece is not None:
+            offset = self.piece.offset or 0
+            if offset % self.piece.size or offset >= self.body_bytes:
+                raise ValueError("the piece must be one of a put's bytes")
+            if self.body_bytes > 10_000 * self.piece.size:
+                raise ValueError("a put has at most 10,000 pieces")
+
+    @property
+    def request_bytes(self) -> int:
+        """How many of the version's bytes follow this manifest."""
+        if self.piece is None:
+            return self.body_bytes
+        if self.piece.offset is None:
+            return 0
+        return min(self.piece.size, self.body_bytes - self.piece.offset)
 
     @property
     def body_bytes(self) -> int:

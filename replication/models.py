@@ -8,6 +8,14 @@ from buckets.models import Bucket
 from core.names import new_id
 from tenants.models import Tenant
 
+# Transfers up to the first size are small, and those above the second go in several requests.
+SMALL_BYTES, PIECE_BYTES = 1 << 20, 16 << 20
+SIZE_CLASSES = {
+    "small": Q(size__lte=SMALL_BYTES),
+    "medium": Q(size__gt=SMALL_BYTES, size__lte=PIECE_BYTES),
+    "large": Q(size__gt=PIECE_BYTES),
+}
+
 
 class Remote(models.Model):
     """Another deployment or S3 server, as an operator registered it."""
@@ -41,6 +49,11 @@ class Link(models.Model):
     destination = models.TextField()
     last_error = models.TextField(blank=True, default="")
     report = models.JSONField(null=True, blank=True, help_text="The result of the last comparison.")
+    is_tracked = models.BooleanField(
+        default=True,
+        db_default=False,
+        help_text="False until the versions that an earlier release sent have their selections.",
+    )
 
     class Meta:
         db_table = "replication_link"
@@ -65,6 +78,8 @@ class Transfer(models.Model):
         DELETE = "delete"
         # A put that also restores a version which was deleted at the destination.
         REPAIR = "repair"
+        # At a plain server, another copy of a version that an older one has hidden.
+        REORDER = "reorder"
 
     link = models.ForeignKey(Link, on_delete=models.CASCADE, db_index=False)
     action = models.TextField(choices=Action.choices)
@@ -75,11 +90,29 @@ class Transfer(models.Model):
     attempts = models.IntegerField(default=0)
     retry_at = models.DateTimeField(null=True, blank=True)
     last_error = models.TextField(blank=True, default="")
+    is_marker = models.BooleanField(default=False, db_default=False)
+    sent_bytes = models.BigIntegerField(default=0, db_default=0)
+    attempted_at = models.DateTimeField(
+        null=True, blank=True, help_text="The destination may have had the version since then."
+    )
+    # Only for plain servers.
+    etag = models.TextField(blank=True, default="", db_default="", help_text="Of what was sent.")
+    upload_id = models.TextField(blank=True, default="", db_default="")
+    part_etags = models.JSONField(null=True, blank=True)
 
     class Meta:
         db_table = "replication_transfer"
         indexes = [
             models.Index(fields=["link", "id"], name="replication_transfer_order"),
+            models.Index(fields=["link", "key", "id"], name="replication_transfer_key"),
+            *(
+                models.Index(
+                    fields=["link", "id"],
+                    condition=SIZE_CLASSES[name],
+                    name=f"replication_transfer_{name}",
+                )
+                for name in ("medium", "large")
+            ),
             models.Index(
                 fields=["link", "key"],
                 condition=Q(retry_at__isnull=False),
@@ -91,6 +124,68 @@ class Transfer(models.Model):
         return f"{self.action} {self.key}"
 
 
+class Selection(models.Model):
+    """A version that the rules chose for a link. It has arrived unless a transfer still puts it.
+
+    It outlives edits of the rules, and is deleted with the version (sql/backlog.sql).
+    """
+
+    # A resync deletes the rows of a removed link, because there may be millions.
+    link = models.ForeignKey(
+        Link, on_delete=models.DO_NOTHING, db_constraint=False, db_index=False, related_name="+"
+    )
+    version_id = models.UUIDField()
+
+    class Meta:
+        db_table = "replication_selection"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["version_id", "link"], name="replication_selection_once"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return self.version_id.hex
+
+
+class Resync(models.Model):
+    """A pass over a bucket's versions that is still to be done. Unlike its job, it is journaled."""
+
+    bucket = models.OneToOneField(Bucket, primary_key=True, on_delete=models.CASCADE)
+    token = models.UUIDField(help_text="Changes with each request, which restarts the pass.")
+    backfill = models.JSONField(help_text="The destinations that are to get existing objects.")
+
+    class Meta:
+        db_table = "replication_resync"
+
+    def __str__(self) -> str:
+        return str(self.bucket_id)
+
+
+class Tombstone(models.Model):
+    """A replica that was deleted here. It is kept as long as the bucket (sql/replica.sql)."""
+
+    id = models.UUIDField(primary_key=True, help_text="A digest of bucket, key and identity.")
+    bucket_id = models.UUIDField(db_index=True)
+    key_digest = models.UUIDField(null=True, blank=True, help_text="Set together with `marker`.")
+    marker = models.JSONField(
+        null=True, blank=True, help_text="An expired delete marker's identity, time and ordinal."
+    )
+
+    class Meta:
+        db_table = "replication_tombstone"
+        indexes = [
+            models.Index(
+                fields=["key_digest"],
+                condition=Q(key_digest__isnull=False),
+                name="replication_tombstone_marker",
+            )
+        ]
+
+    def __str__(self) -> str:
+        return self.id.hex
+
+
 class PlainReplica(models.Model):
     """The id that a plain S3 server gave to one of our versions."""
 
@@ -98,9 +193,13 @@ class PlainReplica(models.Model):
     link = models.ForeignKey(Link, on_delete=models.CASCADE, db_index=False)
     identity = models.UUIDField()
     remote_id = models.TextField(blank=True, help_text="Empty if the bucket there has no versions.")
+    former_ids = models.JSONField(
+        null=True, blank=True, help_text="Its earlier copies, if it was sent again."
+    )
 
     class Meta:
         db_table = "replication_plain_replica"
+        indexes = [models.Index(fields=["link", "remote_id"], name="replication_plain_remote_id")]
         constraints = [
             models.UniqueConstraint(fields=["link", "identity"], name="replication_plain_once")
         ]
@@ -119,6 +218,11 @@ class Import(models.Model):
     copied_versions = models.BigIntegerField(default=0)
     copied_bytes = models.BigIntegerField(default=0)
     position = models.JSONField(null=True, blank=True, help_text="Bucket number, phase and key.")
+    comparison = models.JSONField(
+        null=True,
+        blank=True,
+        help_text="Bucket number, key, buckets left out, and failed listings.",
+    )
     report = models.JSONField(default=dict)
     created = models.DateTimeField(db_default=Now())
     finished = models.DateTimeField(null=True, blank=True)
@@ -128,3 +232,30 @@ class Import(models.Model):
 
     def __str__(self) -> str:
         return f"import from {self.remote}"
+
+
+class ImportItem(models.Model):
+    """A version that an import has listed; deleted once it is copied or reported."""
+
+    run = models.ForeignKey(Import, on_delete=models.CASCADE, db_index=False, related_name="items")
+    bucket_id = models.UUIDField()
+    key = models.TextField(db_collation="C")
+    version = models.JSONField(help_text="As the source listed it.")
+    known_tags = models.JSONField(null=True, blank=True, help_text="Set if it is here already.")
+    size = models.BigIntegerField(help_text="The bytes to copy.")
+    attempts = models.IntegerField(default=0)
+    retry_at = models.DateTimeField(null=True, blank=True)
+    last_error = models.TextField(blank=True, default="")
+
+    class Meta:
+        db_table = "import_item"
+        indexes = [
+            models.Index(fields=["run", "bucket_id", "key", "id"], name="import_item_key"),
+            *(
+                models.Index(fields=["run", "id"], condition=sizes, name=f"import_item_{name}")
+                for name, sizes in SIZE_CLASSES.items()
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return self.key

@@ -29,10 +29,15 @@ from replication.manifest import Manifest
 
 async def receive(store: Store, found: Found, key: str, manifest: Manifest, content: Body) -> None:
     """Apply a replica. `NoSuchKey` if it amends a version that is not here."""
+    require_versioning(found)
+    await commit(store, found, key, manifest, content, status=REPLICA)
+
+
+def require_versioning(found: Found) -> None:
+    """Refuse replicas unless the bucket can keep every version."""
     assert found.bucket is not None
     if found.bucket.versioning != ENABLED:
         raise InvalidBucketState("The destination bucket must have versioning enabled.")
-    await commit(store, found, key, manifest, content, status=REPLICA)
 
 
 async def commit(
@@ -46,6 +51,20 @@ async def commit(
     md5: bytes | None = None,
 ) -> None:
     """The same for any bucket, with the given replication status. The bucket's tenant owns it."""
+    assert found.bucket is not None
+    row, draft = prepare(store, found, key, manifest, status)
+    if manifest.action == "put" and not manifest.is_marker:
+        draft.content_md5 = md5
+        taken = await _take(store, found.bucket, manifest, content, draft, row.body)
+        await commit_taken(store, found, row, taken)
+    elif (outcome := await store.commit(row, found)).outcome != "done":
+        raise refusal(outcome, row)
+
+
+def prepare(
+    store: Store, found: Found, key: str, manifest: Manifest, status: str | None
+) -> tuple[Row, Draft]:
+    """Validate the manifest. The row still lacks the extents and the envelope of its bytes."""
     bucket = found.bucket
     assert bucket is not None
     _check(store, manifest)
@@ -55,7 +74,6 @@ async def commit(
         tags=manifest.tags,
         storage_class=manifest.storage_class,
         acl=_accepted_acl(bucket, manifest.acl),
-        content_md5=md5,
         encryption=protection.encryption_of_replica(bucket, manifest),
     )
     check_object(key, draft)
@@ -66,13 +84,7 @@ async def commit(
     }
     body |= protection.lock_columns(bucket, manifest) | {"encryption": None}
     del body["id"]  # the commit chooses it, so a lost answer cannot be settled by it
-    row = Row("replica", found, key, body)
-    if manifest.action == "put" and not manifest.is_marker:
-        await commit_taken(
-            store, found, row, await _take(store, bucket, manifest, content, draft, body)
-        )
-    elif (outcome := await store.commit(row, found)).outcome != "done":
-        raise refusal(outcome, row)
+    return Row("replica", found, key, body), draft
 
 
 async def _take(

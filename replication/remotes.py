@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import importlib
 import re
-import ssl
+from contextlib import closing
+from functools import partial
 from typing import Any
 
 import urllib3
-from botocore.exceptions import BotoCoreError, ClientError
 from django.db import IntegrityError, transaction
 
 from buckets.configuration.replication import REMOTE_NAME
@@ -19,15 +18,14 @@ from core.errors import (
     InvalidRequest,
     NoSuchEntity,
 )
+from core.io import deadline
 from replication.manifest import PROTOCOL, SUBRESOURCE
 from replication.models import Remote
+from replication.remote_client import CLIENT_ERRORS, CONNECT_S, RemoteClient, error_code, secret_of
 from tenants import accounts, audit
 from tenants.keyring import keyring
 
-CONNECT_S = 5
-IDLE_S = 30
 MIN_BANDWIDTH = 64 << 10
-CLIENT_ERRORS = (BotoCoreError, ClientError, urllib3.exceptions.HTTPError)
 
 _ENDPOINT = re.compile(r"https?://([\w.-]+|\[[0-9a-f:]+\])(:[0-9]{1,5})?", re.ASCII)
 _WORD = re.compile(r"[!-~]{1,256}")
@@ -111,57 +109,27 @@ def describe(remote: Remote) -> dict[str, Any]:
     }
 
 
-def secret_of(remote: Remote) -> str:
-    return keyring().open(bytes(remote.secret), f"remote:{remote.id}")
-
-
-def client(remote: Remote) -> Any:
-    """A boto3 client that trusts the system's certificates, as replication's own client does."""
-    # Loaded on first use: gateways import this module, and most never need it.
-    boto3, botocore = map(importlib.import_module, ("boto3", "botocore.config"))
-    settings = botocore.Config(
-        connect_timeout=CONNECT_S,
-        read_timeout=IDLE_S,
-        retries={"total_max_attempts": 2},
-        signature_version="s3v4",
-        s3={"addressing_style": "path"},
-        proxies={},
-    )
-    return boto3.Session().client(
-        "s3",
-        endpoint_url=remote.endpoint,
-        region_name=remote.region,
-        aws_access_key_id=remote.access_key,
-        aws_secret_access_key=secret_of(remote),
-        verify=ssl.get_default_verify_paths().cafile,
-        config=settings,
-    )
-
-
-def error_code(error: Exception) -> str:
-    return (
-        str(error.response.get("Error", {}).get("Code")) if isinstance(error, ClientError) else ""
-    )
-
-
 def probe(remote: Remote) -> None:
     """Find out whether the remote is an objstore; `InvalidRequest` if its key does not work."""
     try:
-        answer = urllib3.request(
-            "GET",
-            f"{remote.endpoint}/?{SUBRESOURCE}",
-            timeout=CONNECT_S,
-            retries=False,
-            preload_content=False,
-        )
-        answer.close()
+        ask = partial(_ask_protocol, remote.endpoint)
+        answer = deadline.call(f"The remote {remote.name}", ask, timeout_s=2 * CONNECT_S)
         if answer.status in (500, 502, 503, 504):
             raise ValueError(f"it answered {answer.status}")
         remote.is_objstore = answer.headers.get("x-objstore-replication") == str(PROTOCOL)
         if remote.is_objstore:
-            remote.region = answer.headers["x-amz-bucket-region"]
-        client(remote).list_buckets()
+            remote.region = answer.headers.get("x-amz-bucket-region", remote.region)
+        with closing(RemoteClient(remote)) as client:
+            client.list_buckets()
     except (*CLIENT_ERRORS, ValueError) as error:
         # A key that may only replicate cannot list buckets, but its signature was accepted.
         if error_code(error) != "AccessDenied":
             raise InvalidRequest(f"Cannot use {remote.endpoint}: {error}") from error
+
+
+def _ask_protocol(endpoint: str) -> urllib3.BaseHTTPResponse:
+    answer = urllib3.request(
+        "GET", f"{endpoint}/?{SUBRESOURCE}", timeout=CONNECT_S, retries=False, preload_content=False
+    )
+    answer.close()
+    return answer

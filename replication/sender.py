@@ -1,54 +1,50 @@
-"""Sending a link's backlog in batches: keys in parallel, and each key's changes in order."""
+"""Sending a link's backlog: keys in parallel, and each key's changes in order."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Iterator
-from contextlib import aclosing, contextmanager
+import logging
+from collections import deque
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import timedelta
-from uuid import UUID
+from functools import partial
 
-import msgspec
 from django.db import transaction
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef
 from django.db.models.functions import Now
 
-from buckets.configuration.access import ENFORCED
-from buckets.configuration.acl import BUCKET_OWNER, Acl
-from buckets.configuration.replication import COMPLETED, REPLICA, ReplicationConfiguration
 from buckets.values import BucketView
-from core import clock
-from core.errors import NoSuchKey, StoreError
+from core.errors import StoreError
 from core.io import bridge
-from core.io.streams import EMPTY
 from core.observability import metrics
 from django_common import statements
 from objects import blocking
-from objects.metadata import wire
-from objects.metadata.found import Question
 from objects.models import Version
-from objects.services.version_bodies import Copied, StoredBytes
-from objects.store import Store
-from replication import backlog, links, protection
-from replication.manifest import Checksum, Manifest
+from replication import backlog, links, ordering
+from replication.changes import Change
+from replication.errors import Down, Refused, Unavailable, reason_of
 from replication.models import Link, Transfer
-from replication.targets.base import Refused, Target, Unavailable
+from replication.pump import LARGE_BEGUN, Pump
+from replication.targets.base import Target
 from replication.targets.local import LocalTarget
 from replication.targets.objstore import ObjstoreTarget
 from replication.targets.plain import PlainTarget
 
-BATCH = 256
+log = logging.getLogger(__name__)
+
 MAX_BACKOFF_S = 300
 OUTAGE_WAIT_S = 10.0
-# Transfers in flight. Each large one holds a few windows of bytes.
-_SMALL_AT_ONCE, _LARGE_AT_ONCE, _LARGE_BYTES = 32, 4, 1 << 20
-# A batch starts no further transfers after this.
-_BATCH_S = 5.0
+# Transfers in flight. Each one that is not small holds a few windows of bytes.
+_SLOTS = {"small": 32, "medium": 4, "large": 4}
+# After a success, so many requests may go unanswered before the destination is suspected.
+_BENEFIT_OF_DOUBT = 32
 
 _ASSIGN_ORDINALS = """
     SELECT assign_ordinals(bucket_id, key, last_modified, false) FROM (
         SELECT DISTINCT bucket_id, key, last_modified FROM version WHERE id = ANY (%s)) seconds
 """
+_ADOPT = "SELECT adopt_version(v) FROM version v WHERE id = ANY (%s)"
 
 
 @contextmanager
@@ -63,12 +59,10 @@ def connect(link: Link) -> Iterator[Target]:
                 blocking.store(), links.local_destination(bucket, link.destination)
             )
     except StoreError as error:
-        raise Unavailable(error.message) from error
+        raise Down(error.message) from error
     if remote is not None:
-        busy = remote.link_set.filter(
-            Exists(Transfer.objects.filter(link=OuterRef("pk"), retry_at=None))
-        )
-        bandwidth = remote.bandwidth / max(1, busy.count())
+        due = Transfer.objects.filter(link=OuterRef("pk")).exclude(retry_at__gt=Now())
+        bandwidth = remote.bandwidth / max(1, remote.link_set.filter(Exists(due)).count())
         if remote.is_objstore:
             target = ObjstoreTarget(remote, link.target_bucket, bandwidth)
         else:
@@ -79,171 +73,143 @@ def connect(link: Link) -> Iterator[Target]:
         bridge.run(target.close())
 
 
-def due(link: Link) -> QuerySet[Transfer]:
-    """In order. A key waits for an earlier change of it, until that one counts as failed."""
-    waiting = link.transfer_set.filter(
-        key=OuterRef("key"), retry_at__gt=Now(), attempts__lt=backlog.FAILED_AFTER
-    )
-    return link.transfer_set.exclude(retry_at__gt=Now()).filter(~Exists(waiting)).order_by("id")
+@dataclass
+class _Result:
+    """One step of a transfer. `counts` is false for an error that may not be the object's fault."""
+
+    transfer: Transfer
+    is_done: bool = False
+    error: Exception | None = None
+    counts: bool = True
 
 
-def send_batch(link: Link, target: Target) -> int | None:
-    """Send the next transfers; how many succeeded, or None if none is due.
+class Sender:
+    """Sends what is due on one link."""
 
-    Raises `Unavailable` if the destination took none of them and seems to be down.
-    """
-    transfers = list(due(link)[:BATCH])
-    if not transfers:
-        return None
-    ids = {one.version_id for one in transfers if one.action != "delete"}
-    with transaction.atomic():
-        backlog.lock_keys(ids)
-        statements.rows(_ASSIGN_ORDINALS, list(ids))
-        versions = Version.objects.in_bulk(ids)
-    batch = _Batch(blocking.store(), BucketView.of(link.bucket), link.destination, target, versions)
-    bridge.run(batch.send(transfers))
-    outage = None if batch.sent else batch.outage
-    _record(link, batch, is_outage=outage is not None)
-    if outage is not None:
-        raise outage
-    return len(batch.sent)
+    def __init__(self, link: Link, target: Target) -> None:
+        self._link, self._target = link, target
+        self._pump: Pump[str] = Pump(_SLOTS)
+        self._results: deque[_Result] = deque()
+        self._outage: Unavailable | None = None
+        self._doubts_left = 0
+        # After an outage, untried transfers go first, in case those that failed were its cause.
+        self._prefers_new = bool(link.last_error)
 
+    def steps(self) -> Generator[tuple[int, bool]]:
+        """Yield how many transfers have finished, and whether nothing is in flight.
 
-@transaction.atomic
-def _record(link: Link, batch: _Batch, *, is_outage: bool) -> None:
-    tried = [*batch.sent, *(transfer for transfer, _ in batch.failed)]
-    ids = {one.version_id for one in tried if one.action != "delete"}
-    backlog.lock_keys(ids)
-    Transfer.objects.filter(id__in=[one.id for one in batch.sent]).delete()
-    reason = ""
-    for transfer, error in batch.failed:
-        reason = str(error).replace("\0", "")
-        # An outage is not the object's fault, but others go first next time in case it is.
-        counts = not (is_outage and isinstance(error, Unavailable))
-        wait_s = (
-            min(2 ** min(transfer.attempts, 10), MAX_BACKOFF_S) if counts else 1.5 * OUTAGE_WAIT_S
-        )
-        Transfer.objects.filter(id=transfer.id).update(
-            attempts=transfer.attempts + counts,
-            retry_at=Now() + timedelta(seconds=wait_s),
-            last_error=reason,
-        )
-    backlog.set_status(ids, COMPLETED)
-    Link.objects.filter(id=link.id).exclude(last_error=reason).update(last_error=reason)
-    metrics.replicated_bytes.add(by=sum(one.size for one in batch.sent))
-
-
-class _Batch:
-    def __init__(
-        self,
-        store: Store,
-        bucket: BucketView,
-        destination: str,
-        target: Target,
-        versions: dict[UUID, Version],
-    ) -> None:
-        self.sent: list[Transfer] = []
-        self.failed: list[tuple[Transfer, Exception]] = []
-        self.outage: Unavailable | None = None
-        self._store, self._bucket, self._versions = store, bucket, versions
-        self._destination, self._target = destination, target
-        self._slots = (asyncio.Semaphore(_SMALL_AT_ONCE), asyncio.Semaphore(_LARGE_AT_ONCE))
-        self._deadline = clock.monotonic() + _BATCH_S
-
-    async def send(self, transfers: list[Transfer]) -> None:
-        by_key: dict[str, list[Transfer]] = {}
-        for transfer in transfers:
-            by_key.setdefault(transfer.key, []).append(transfer)
-        async with asyncio.TaskGroup() as group:
-            for of_key in by_key.values():
-                group.create_task(self._send_key(of_key))
-
-    async def _send_key(self, transfers: list[Transfer]) -> None:
-        for transfer in transfers:
-            async with self._slots[transfer.size > _LARGE_BYTES]:
-                if self.outage or clock.monotonic() > self._deadline:
+        Raises `Unavailable` if the destination seems to be down.
+        """
+        pump = self._pump
+        try:
+            while Link.objects.filter(id=self._link.id).exists():
+                if self._target.unresumable or (not pump.busy and pump.is_turn_over):
+                    pump.begin_turn()
+                has_found = self._start()
+                if not pump.busy and self._outage is not None and pump.is_paused:
+                    raise self._outage
+                if not (pump.busy or has_found or pump.is_turn_over):
                     return
-                try:
-                    await self._send_one(transfer)
-                except (Refused, Unavailable, StoreError) as error:
-                    self.failed.append((transfer, error))
-                    if isinstance(error, Unavailable):
-                        self.outage = error
-                    return
-            self.sent.append(transfer)
+                pump.wait()
+                yield self._record(), not pump.busy
+        finally:
+            pump.close()
+            self._record()
 
-    async def _send_one(self, transfer: Transfer) -> None:
-        key, version = transfer.key, self._versions.get(transfer.version_id)
-        if transfer.action == "delete":
-            await self._target.send(
-                key, Manifest(action="delete", identity=transfer.version_id), EMPTY
-            )
-            return
-        if version is None:
-            return  # deleted before it could be sent
-        manifest = self._manifest(version, force=transfer.action == "repair")
-        if transfer.action == "amend":
-            try:
-                await self._target.send(
-                    key, msgspec.structs.replace(manifest, action="amend"), EMPTY
+    def _start(self) -> bool:
+        """Fill the lanes. Returns whether any key was due, even if it turned out to be held."""
+        has_found, link = False, self._link
+        for lane in _SLOTS:
+            if not (room := self._pump.room(lane)):
+                continue
+            count = LARGE_BEGUN if lane == "large" else room
+            find = partial(ordering.next_keys, link, lane, self._pump.busy, count)
+            keys = (self._prefers_new and find(is_new=True)) or find(is_new=False)
+            if keys:
+                has_found = True
+                runs = self._load(lane, keys[:room])
+                self._pump.start(
+                    lane, {run[0].transfer.key: partial(self._send, lane, run) for run in runs}
                 )
-                return
-            except NoSuchKey:
-                if version.replication == REPLICA:
-                    return
-        if not version.size:
-            await self._target.send(key, manifest, EMPTY)
-            return
-        wire_id = wire.NULL if version.is_null else version.id.hex
-        found = await self._store.look(Question(None, self._bucket.name, key, wire_id, True))
-        if found.version is not None and found.version.id == version.id:
-            is_opaque = protection.customer_envelope(manifest) is not None
-            content = (
-                StoredBytes(self._store, found)
-                if is_opaque
-                else Copied(self._store, found, 0, version.size)
-            )
-            async with aclosing(content):
-                await self._target.send(key, manifest, content)
+        return has_found
 
-    def _manifest(self, version: Version, *, force: bool) -> Manifest:
-        configuration, acl = self._bucket.configuration, Acl.loads(version.acl)
-        has_acls = configuration.ownership != ENFORCED
-        if (
-            has_acls
-            and version.owner_id
-            and not acl.find((BUCKET_OWNER, self._bucket.canonical_id), "READ")
-        ):
-            raise Refused(
-                "Another tenant owns the object, and the bucket's tenant may not read it."
-            )
-        # A grant that has no effect here must not publish the replica.
-        is_inert = not has_acls or (
-            acl.is_public and configuration.public_access.ignore_public_acls
-        )
-        rules = configuration.get(ReplicationConfiguration)
-        rule = rules.matching(version.key, version.tags).get(self._destination) if rules else None
-        copied = (
-            "last_modified",
-            "is_marker",
-            "is_null",
-            "size",
-            "etag",
-            "parts",
-            "headers",
-            "metadata",
-            "tags",
-            "amended_at",
-        )
-        return Manifest(
-            action="put",
-            identity=version.source_id or version.id,
-            force=force,
-            ordinal=version.ordinal or 0,
-            checksums=Checksum(**version.checksums) if version.checksums else None,
-            acl=None if is_inert else version.acl,
-            encryption=protection.encryption_to_send(version, rule),
-            lock=protection.lock_to_send(version),
-            storage_class=(rule.storage_class if rule else None) or "STANDARD",
-            **{name: getattr(version, name) for name in copied},
-        )
+    @transaction.atomic
+    def _load(self, lane: str, keys: list[str]) -> list[list[Change]]:
+        link = self._link
+        backlog.lock_keys((), link.bucket_id, keys)
+        runs = ordering.runs(link, lane, keys, is_plain=not self._target.keeps_identity)
+        ids = [one.version_id for run in runs for one in run if one.action != "delete"]
+        statements.rows(_ASSIGN_ORDINALS, ids)
+        versions = Version.objects.in_bulk(ids)
+        store, bucket = blocking.store(), BucketView.of(link.bucket)
+        return [
+            [
+                Change(store, bucket, link.destination, one, versions.get(one.version_id))
+                for one in run
+            ]
+            for run in runs
+        ]
+
+    async def _send(self, lane: str, changes: list[Change]) -> None:
+        for change in changes:
+            result = _Result(change.transfer)
+            try:
+                result.is_done = await self._target.apply(change)
+            except Exception as error:
+                if not isinstance(error, Refused | Unavailable | StoreError):
+                    log.exception("Replication failed", extra={"key": change.transfer.key})
+                result.error, result.counts = error, not self._is_outage(error)
+            else:
+                if change.version is not None or change.transfer.action == "delete":
+                    self._doubts_left, self._prefers_new = _BENEFIT_OF_DOUBT, False
+                    self._pump.pause(0)
+            self._results.append(result)
+            if not (result.is_done and self._pump.is_open(lane)):
+                return
+
+    def _is_outage(self, error: Exception) -> bool:
+        if not isinstance(error, Unavailable):
+            return False
+        if self._doubts_left and not isinstance(error, Down):
+            self._doubts_left -= 1
+            return False
+        self._outage, self._doubts_left = error, 0
+        self._pump.pause(OUTAGE_WAIT_S)
+        return True
+
+    def _record(self) -> int:
+        results = [self._results.popleft() for _ in range(len(self._results))]
+        if not results:
+            return 0
+        link, done = self._link, [one.transfer for one in results if one.is_done]
+        ids = {one.transfer.version_id for one in results if one.transfer.action != "delete"}
+        with transaction.atomic():
+            backlog.lock_keys((), link.bucket_id, {one.transfer.key for one in results})
+            if not link.is_tracked:
+                statements.rows(_ADOPT, list(ids))
+            ids.update(self._target.follow_up(done))
+            Transfer.objects.filter(id__in=[one.id for one in done]).delete()
+            reasons = [_postpone(one) for one in results if not one.is_done]
+            backlog.set_status(ids)
+        reason = next(filter(None, reversed(reasons)), "")
+        Link.objects.filter(id=link.id).exclude(last_error=reason).update(last_error=reason)
+        metrics.replicated_bytes.add(by=sum(one.size for one in done))
+        return len(done)
+
+
+def _postpone(result: _Result) -> str:
+    """Save the progress or the failure of an unfinished transfer. Returns the error's text."""
+    transfer = result.transfer
+    row = Transfer.objects.filter(id=transfer.id)
+    if result.error is None:
+        # The time puts it behind the other large transfers.
+        row.update(sent_bytes=transfer.sent_bytes, attempts=0, retry_at=Now(), last_error="")
+        return ""
+    backoff_s = min(2 ** min(transfer.attempts, 10), MAX_BACKOFF_S)
+    reason = reason_of(result.error)
+    row.update(
+        attempts=transfer.attempts + result.counts,
+        retry_at=Now() + timedelta(seconds=backoff_s if result.counts else OUTAGE_WAIT_S),
+        last_error=reason,
+    )
+    return reason

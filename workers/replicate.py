@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
 from jobs.catalogue import REPLICATE
 from jobs.step import NotYet, Step
 from replication import sender
+from replication.errors import Unavailable, reason_of
 from replication.models import Link
-from replication.targets.base import Unavailable
 from workers.context import Context
 from workers.registry import handles
 
@@ -23,10 +24,11 @@ def replicate(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     done = cursor or 0
     total = done + link.transfer_set.count()
     try:
-        with sender.connect(link) as target:
-            while (sent := sender.send_batch(link, target)) is not None:
+        with sender.connect(link) as target, closing(sender.Sender(link, target).steps()) as steps:
+            for sent, is_idle in steps:
                 done += sent
-                yield Step(done=done, total=max(done, total), cursor=done)
+                # Without a cursor the time slice does not end, which would cancel a piece.
+                yield Step(done=done, total=max(done, total), cursor=done if is_idle else None)
     except Unavailable as error:
-        links.update(last_error=str(error))
-        raise NotYet(str(error), after_s=sender.OUTAGE_WAIT_S) from error
+        links.update(last_error=reason_of(error))
+        raise NotYet(reason_of(error), after_s=sender.OUTAGE_WAIT_S) from error

@@ -1,4 +1,4 @@
-"""Fills the links' backlogs from the change feed, and starts a `replicate` job for each."""
+"""Starts a `replicate` job for each link that has a backlog, and the resyncs that are due."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import Any
 
 from django.db.models import Exists, OuterRef
 
-from jobs.catalogue import REPLICATE, REPLICATION
+from jobs.catalogue import REPLICATE, REPLICATION, REPLICATION_RESYNC, Family
 from jobs.enqueue import enqueue
 from jobs.models import FAILED, Job
 from jobs.step import Step
-from replication import backlog, sender
-from replication.models import Link, Transfer
+from replication import backlog, ordering
+from replication.models import Link, Resync, Transfer
 from workers.context import Context
 from workers.registry import handles
 
@@ -22,16 +22,20 @@ def replication(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     done, has_more = cursor or 0, True
     while has_more:
         queued, has_more = backlog.fill()
-        # Queueing a job again would cut its back-off short.
-        active = set(
-            Job.objects.filter(family=REPLICATE.name)
-            .exclude(state=FAILED)
-            .values_list("subject", flat=True)
-        )
-        for link in Link.objects.filter(Exists(Transfer.objects.filter(link=OuterRef("pk")))).only(
-            "id"
-        ):
-            if str(link.id) not in active and sender.due(link).exists():
+        active = _active(REPLICATE)
+        busy = Link.objects.filter(Exists(Transfer.objects.filter(link=OuterRef("pk"))))
+        for link in busy.only("id"):
+            if str(link.id) not in active and ordering.due(link).exists():
                 enqueue(REPLICATE, link.id)
         done += queued
         yield Step(done=done, cursor=done)
+    # A rebuild keeps the requests, but not their jobs.
+    requested = {str(one) for one in Resync.objects.values_list("bucket_id", flat=True)}
+    for bucket_id in sorted(requested and requested - _active(REPLICATION_RESYNC)):
+        enqueue(REPLICATION_RESYNC, bucket_id)
+
+
+def _active(family: Family) -> set[str]:
+    """The subjects not to queue again, which would cut a job's back-off short."""
+    jobs = Job.objects.filter(family=family.name).exclude(state=FAILED)
+    return set(jobs.values_list("subject", flat=True))

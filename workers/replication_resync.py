@@ -1,4 +1,4 @@
-"""Brings a bucket's backlog in line with its rules, after they changed or the feed had a gap."""
+"""Brings a bucket's backlog up to date after a rule edit, an upgrade or a rebuild."""
 
 from __future__ import annotations
 
@@ -6,22 +6,33 @@ from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
-from jobs.catalogue import REPLICATION_RESYNC, REPLICATION_VERIFY
-from jobs.enqueue import enqueue
+from buckets.models import Bucket
+from jobs.catalogue import REPLICATION_RESYNC
 from jobs.step import Step
-from replication.compare import clear_abandoned
-from replication.models import Link
+from replication import resync
+from replication.models import Resync
 from workers.context import Context
 from workers.registry import handles
 
 
 @handles(REPLICATION_RESYNC)
 def replication_resync(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
-    if cursor is None:
-        # A job for each link, so that one that is down delays no other.
-        for link in Link.objects.filter(bucket_id=UUID(subject)):
-            enqueue(REPLICATION_VERIFY, f"{link.id}:resync")
-    done, after = cursor or (0, "")
-    for key in clear_abandoned(UUID(subject), after):
-        done += 1
-        yield Step(done=done, cursor=[done, key])
+    bucket_id, done = UUID(subject), 0
+    if not Bucket.objects.filter(id=bucket_id).exists():
+        while purged := resync.purge_tombstones(bucket_id):
+            done += purged
+            yield Step(done=done, cursor=done)
+        return
+    requests = Resync.objects.filter(bucket_id=bucket_id)
+    # An earlier release queued this job without a request, and its cursor is of no use here.
+    request = requests.first() or Resync(bucket_id=bucket_id, token=bucket_id, backfill=[])
+    while True:
+        token, position = str(request.token), ("", resync.AFTER_KEY)
+        if isinstance(cursor, dict) and cursor["token"] == token:
+            done, position = cursor["done"], cursor["position"]
+        while (reached := resync.step(request, *position)) is not None:
+            done, position = done + 1, reached
+            yield Step(done=done, cursor={"token": token, "done": done, "position": position})
+        if resync.finish(request) or (latest := requests.first()) is None:
+            return
+        request = latest

@@ -11,9 +11,9 @@ from jobs.catalogue import REPLICATION_VERIFY
 from jobs.step import GiveUp, NotYet, Step
 from replication import backlog, sender
 from replication.compare import Comparison
+from replication.errors import Refused, Unavailable, reason_of
 from replication.inventory import Report
-from replication.models import Link
-from replication.targets.base import Refused, Unavailable
+from replication.models import Link, Resync
 from workers.context import Context
 from workers.registry import handles
 
@@ -25,6 +25,11 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
     rules = backlog.rules_of(link.bucket_id) if link else None
     if link is None or rules is None:
         return
+    if mode == "resync":  # queued by an earlier release, whose resync compared both sides
+        backlog.resync(link.bucket_id)
+        return
+    if not link.is_tracked or Resync.objects.filter(bucket_id=link.bucket_id).exists():
+        raise NotYet("waiting for the replication_resync job", after_s=2)
     after, so_far = cursor or ("", {})
     report = Report(**so_far)
     try:
@@ -32,10 +37,7 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
             for key in Comparison(link, rules, target, report, mode, bool(everything)).steps(after):
                 yield Step(done=report.compared, cursor=[key, asdict(report)])
     except (Refused, Unavailable) as error:
-        if mode == "resync":
-            raise NotYet(str(error), after_s=30) from error
-        raise GiveUp(str(error)) from error
-    if mode != "resync":
-        Link.objects.filter(id=link.id).update(
-            report={"at": clock.now().isoformat(), "repair": mode == "repair", **asdict(report)}
-        )
+        raise GiveUp(reason_of(error)) from error
+    Link.objects.filter(id=link.id).update(
+        report={"at": clock.now().isoformat(), "repair": mode == "repair", **asdict(report)}
+    )

@@ -100,6 +100,36 @@ class ReplicationConfiguration(Document):
                     found[rule.destination] = rule
         return found
 
+    def closest(
+        self, destination: str, key: str, tags: Mapping[str, str]
+    ) -> ReplicationRule | None:
+        """The rule whose settings a queued version gets, even if it no longer matches."""
+        return max(
+            (
+                r
+                for r in self.rules
+                if r.destination == destination and key.startswith(r.prefix or "")
+            ),
+            key=lambda rule: (rule.tags.items() <= tags.items(), rule.enabled, rule.priority or 0),
+            default=None,
+        )
+
+    def backfill_since(self, before: ReplicationConfiguration | None) -> set[str]:
+        """The destinations that these rules may send existing objects to, and `before` did not."""
+        return {
+            rule.destination
+            for rule in self.rules
+            if rule.enabled
+            and rule.existing_objects
+            and (before is None or before._scope(rule.destination) != self._scope(rule.destination))
+        }
+
+    def _scope(self, destination: str) -> list[object]:
+        """All that decides which existing objects a destination gets."""
+        rules = [rule for rule in self.rules if rule.enabled and rule.destination == destination]
+        rules.sort(key=lambda rule: -(rule.priority or 0))
+        return [(r.prefix or "", r.tags, r.delete_markers, r.existing_objects) for r in rules]
+
     def dumps(self) -> str:
         return json.dumps(asdict(self))
 

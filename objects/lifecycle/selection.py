@@ -67,6 +67,9 @@ _UPLOADS = """
       FROM upload u
      WHERE bucket_id = %(bucket)s AND state = 'open' AND initiated < %(cutoff)s
        AND starts_with(key, %(prefix)s) AND id > %(after)s::uuid
+       -- A large replica or import may take days. Its age counts from its latest piece.
+       AND NOT (headers ? 'x-objstore-staged' AND EXISTS (
+           SELECT FROM part WHERE upload_id = u.id AND last_modified >= %(cutoff)s))
      ORDER BY id LIMIT %(rows)s
 """
 PREFER_INDEXES = "SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off"

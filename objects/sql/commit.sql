@@ -56,6 +56,8 @@ CREATE OR REPLACE FUNCTION row_locks(kind text, body jsonb) RETURNS bigint[] LAN
         WHEN 'part' THEN ARRAY[lock_key((body ->> 'upload_id')::uuid, '')]
         WHEN 'abort' THEN ARRAY[lock_key((body ->> 'upload_id')::uuid, '')]
         WHEN 'upload' THEN '{}'
+        WHEN 'replica' THEN ARRAY[lock_key((body ->> 'bucket_id')::uuid, body ->> 'key')] || CASE
+            WHEN body ? 'upload_id' THEN ARRAY[lock_key((body ->> 'upload_id')::uuid, '')] END
         WHEN 'complete' THEN ARRAY[
             lock_key((body ->> 'bucket_id')::uuid, body ->> 'key'),
             lock_key((body ->> 'upload_id')::uuid, '')]

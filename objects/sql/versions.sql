@@ -131,6 +131,20 @@ BEGIN
 END
 $$;
 
+-- The operation and the origin of the row that is being committed (core/request_context.py); '' if unknown.
+CREATE OR REPLACE FUNCTION current_operation() RETURNS text LANGUAGE sql STABLE AS $$
+    SELECT coalesce(nullif(current_setting('objstore.context', true), '')::jsonb ->> 0, '')
+$$;
+
+CREATE OR REPLACE FUNCTION current_origin() RETURNS text LANGUAGE sql STABLE AS $$
+    SELECT coalesce(nullif(current_setting('objstore.context', true), '')::jsonb ->> 4, '')
+$$;
+
+-- The `headers` of a delete marker that lifecycle made. Such a marker is never replicated.
+CREATE OR REPLACE FUNCTION lifecycle_marker_headers() RETURNS jsonb LANGUAGE sql IMMUTABLE AS $$
+    SELECT '{"x-objstore-created-by": "lifecycle"}'::jsonb
+$$;
+
 -- Delete without a version id: a marker, or in a bucket that never had versioning the object itself.
 -- `body`: bucket_id, key, and the marker's id.
 CREATE OR REPLACE FUNCTION commit_delete(body jsonb, conditions jsonb, versioning text, moment timestamptz)
@@ -155,13 +169,16 @@ BEGIN
     IF old.id IS NOT NULL THEN
         result := make_way(old, result.is_null, result.last_modified, result);
     END IF;
+    IF current_operation() = 'lifecycle' THEN
+        body := body || jsonb_build_object('headers', lifecycle_marker_headers());
+    END IF;
     INSERT INTO version (
         id, bucket_id, key, rank, is_latest, is_marker, is_null, size, etag, headers, metadata, tags,
         storage_class, storage_policy, owner_id, lock_hold, last_modified, replication
     ) VALUES (
-        result.version_id, the_bucket, the_key, -result.seq, true, true, result.is_null, 0, '', '{}',
-        '{}', '{}', 'STANDARD', '', (body ->> 'owner_id')::uuid, false, result.last_modified,
-        body ->> 'replication'
+        result.version_id, the_bucket, the_key, -result.seq, true, true, result.is_null, 0, '',
+        coalesce(body -> 'headers', '{}'), '{}', '{}', 'STANDARD', '', (body ->> 'owner_id')::uuid, false,
+        result.last_modified, body ->> 'replication'
     );
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'marker', the_bucket, the_key, result.seq,

@@ -2,37 +2,37 @@
 
 from __future__ import annotations
 
-import asyncio
-import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
-from botocore.exceptions import ClientError
 from django.db import transaction
 
 from buckets import control
+from buckets.models import Bucket
 from buckets.values import BucketView
 from core import clock
 from core.config import config
-from core.errors import InvalidRequest, PreconditionFailed, StoreError
+from core.errors import InvalidRequest, StoreError
 from core.names import check_bucket_name
-from core.observability import metrics
 from jobs.catalogue import IMPORT
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects import blocking
-from objects.store import Store
 from replication import inventory, remotes
-from replication.importing import settings, versions
+from replication.errors import Refused, reason_of
+from replication.importing import copying, settings, versions
+from replication.importing.copying import Copier, is_temporary, source_answers
 from replication.importing.versions import RemoteVersion
 from replication.inventory import Entry, Report
 from replication.models import Import
+from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient
 from tenants import accounts, audit
 
-KEYS_PER_STEP = 64
-_KEYS_AT_ONCE = 8
+KEYS_PER_STEP = 200
+_MAX_BUCKET_PAGES = 1000
 _ACTOR = "import"
 
 _Keys = list[tuple[str, list[RemoteVersion], list[Entry]]]
@@ -48,14 +48,16 @@ def start(
         if remote.tenant and not tenant
         else accounts.find_tenant(tenant or config().cluster.tenant)
     )
-    client, names = remotes.client(remote), sorted({check_bucket_name(name) for name in buckets})
+    names = sorted({check_bucket_name(name) for name in buckets})
     try:
-        for name in names:
-            client.list_objects_v2(Bucket=name, MaxKeys=1)
-        names = names or list(
-            client.get_paginator("list_buckets").paginate().search("Buckets[].Name")
-        )
-    except remotes.CLIENT_ERRORS as error:
+        with closing(RemoteClient(remote)) as client:
+            for name in names:
+                client.list_objects_v2(Bucket=name, MaxKeys=1)
+            for number, page in enumerate(() if names else client.pages("list_buckets")):
+                if number == _MAX_BUCKET_PAGES:
+                    raise BadAnswer("The listing does not end.")
+                names += [row["Name"] for row in page.get("Buckets", ())]
+    except CLIENT_ERRORS as error:
         raise InvalidRequest(f"Cannot list the buckets of {remote.name}: {error}") from error
     with transaction.atomic():
         run = Import.objects.create(remote=remote, tenant=owner, buckets=names)
@@ -75,34 +77,89 @@ def describe(run: Import) -> dict[str, Any]:
 
 
 class Importer:
-    """The run's row holds its position, so that the report and the position move together."""
+    """Lists the buckets into items, which `Copier` copies, and compares each once it has no more.
 
-    def __init__(self, run: Import) -> None:
-        self._run = run
-        self._client = remotes.client(run.remote)
+    The run's row holds its positions, so that the report and the positions move together.
+    """
+
+    def __init__(self, run: Import, client: RemoteClient) -> None:
+        self._run, self._client = run, client
         self._report = Report(**run.report)
+        self._copier = Copier(run, client, self._report)
+        # The phase is `compare` only in a position that an earlier release saved.
+        number, phase, after = run.position or (0, "copy", "")
+        is_compared = phase == "compare"
+        self._listed = (number + 1, "") if is_compared else (number, after)
+        saved: Sequence[Any] = run.comparison or (number, after if is_compared else "", [], 0)
+        self._compared, self._left_out = (saved[0], saved[1]), set(saved[2])
+        self._failures: int = saved[3]  # of listings, in a row
+        self._passes: dict[str, Iterator[tuple[BucketView, _Keys]]] = {}
+        self._retry_at = 0.0
 
-    def steps(self) -> Iterator[None]:
+    def steps(self) -> Generator[bool]:
+        """Yields whether nothing is in flight. Raises `NotYet` while it can only wait."""
+        run, copier = self._run, self._copier
+        try:
+            while not run.finished:
+                wants_more = copier.start()
+                has_advanced = clock.monotonic() >= self._retry_at and (
+                    (wants_more and self._list()) or self._compare()
+                )
+                if not (has_advanced or copier.is_busy):
+                    if self._compared[0] == len(run.buckets):
+                        run.finished = clock.now()
+                    else:
+                        copier.rest()
+                copier.wait(is_hurried=has_advanced)
+                self._save()
+                yield not copier.is_busy
+        finally:
+            copier.close()
+
+    def _list(self) -> bool:
+        """Queue the versions of the next keys. False if all buckets are listed."""
+        number, after = self._listed
+        if number == len(self._run.buckets):
+            return False
+        with self._reporting("copy", number):
+            step = None if number in self._left_out else self._next("copy", number, after)
+            if step is None:
+                self._listed = (number + 1, "")
+            else:
+                self._listed = (number, _last_key(step[1]))
+                with transaction.atomic():
+                    self._copier.queue(*step)
+                    self._save()
+        return True
+
+    def _compare(self) -> bool:
+        """Compare the next keys. False if their bucket is still being copied."""
         run = self._run
-        while not run.finished:
-            number, phase, after = run.position or (0, "copy", "")
-            if number == len(run.buckets):
-                run.finished = clock.now()
-                self._save(number, phase, after)
-                return
-            name = run.buckets[number]
-            try:
-                for key in self._phase(name, phase, after):
-                    self._save(number, phase, key)
-                    yield
-            except (StoreError, ClientError) as error:
-                _raise_if_temporary(error)
-                self._report.add("bucket", bucket=name, detail=str(error))
-                phase = "compare"
-            self._save(*((number, "compare", "") if phase == "copy" else (number + 1, "copy", "")))
-            yield
+        number, after = self._compared
+        if number >= self._listed[0]:
+            return False
+        same_name = Bucket.objects.filter(name=run.buckets[number]).values("id")
+        if run.items.filter(bucket_id__in=same_name).exists():
+            return False
+        with self._reporting("compare", number):
+            step = None if number in self._left_out else self._next("compare", number, after)
+            if step is None:
+                self._compared = (number + 1, "")
+            else:
+                self._compare_keys(*step)
+                self._compared = (number, _last_key(step[1]))
+        return True
 
-    def _phase(self, name: str, phase: str, after: str) -> Iterator[str]:
+    def _next(self, phase: str, number: int, after: str) -> tuple[BucketView, _Keys] | None:
+        if phase not in self._passes:
+            self._passes[phase] = self._pass(self._run.buckets[number], phase, after)
+        step = next(self._passes[phase], None)
+        if step is None:
+            del self._passes[phase]
+        self._failures = 0
+        return step
+
+    def _pass(self, name: str, phase: str, after: str) -> Iterator[tuple[BucketView, _Keys]]:
         versioning = settings.read(self._client, "get_bucket_versioning", name).get("Status")
         bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)
         if versioning and not bucket.versioning:
@@ -112,68 +169,42 @@ class Importer:
         theirs = versions.listing(self._client, name, after, is_versioned=bool(versioning))
         keys = inventory.by_key(theirs, inventory.entries(bucket.id, after))
         while step := list(islice(keys, KEYS_PER_STEP)):
-            if phase == "copy":
-                blocking.call(self._copy, bucket, step)
-            else:
-                self._compare(bucket, step)
-            yield step[-1][0].partition("\0")[0]
+            yield bucket, step
         if phase == "compare":
             # Last, so that lifecycle rules remove nothing before it is compared.
-            for setting, reason in settings.carry(self._client, bucket, _ACTOR):
+            for setting, reason in list(settings.carry(self._client, bucket, _ACTOR)):
                 self._report.add("setting", bucket=name, detail=f"{setting}: {reason}")
 
-    async def _copy(self, store: Store, bucket: BucketView, keys: _Keys) -> None:
-        slots = asyncio.Semaphore(_KEYS_AT_ONCE)
-
-        async def copy_key(theirs: list[RemoteVersion], ours: list[Entry]) -> None:
-            tags = {one.identity: json.loads(one.tags) for one in ours}
-            async with slots:
-                for version in theirs:
-                    await self._copy_version(
-                        store, bucket, version, tags.get(str(version.identity(bucket)))
-                    )
-
-        for outcome in await asyncio.gather(
-            *(copy_key(theirs, ours) for _, theirs, ours in keys), return_exceptions=True
-        ):
-            if outcome is not None:
-                raise outcome
-
-    async def _copy_version(
-        self,
-        store: Store,
-        bucket: BucketView,
-        version: RemoteVersion,
-        known_tags: dict[str, str] | None,
-    ) -> None:
+    @contextmanager
+    def _reporting(self, phase: str, number: int) -> Iterator[None]:
+        """A bucket that keeps failing while the source answers is reported and left out."""
         try:
-            await versions.copy(store, self._client, bucket, version, known_tags)
-        except (StoreError, ClientError) as error:
-            _raise_if_temporary(error)
-            reason = (
-                "A newer object has this key here."
-                if isinstance(error, PreconditionFailed)
-                else str(error)
-            )
-            self._report.add(
-                "failed",
-                bucket=bucket.name,
-                key=version.key,
-                version=version.version_id,
-                detail=reason,
-            )
-            return
-        if known_tags is None:
-            self._run.copied_versions += 1
-            self._run.copied_bytes += version.size
-            metrics.imported_bytes.add(by=version.size)
+            yield
+        except (StoreError, Refused, *CLIENT_ERRORS) as error:
+            self._passes.pop(phase, None)
+            if is_temporary(error):
+                is_outage = isinstance(error, StoreError) or not blocking.call(
+                    source_answers, self._client
+                )
+                self._failures += not is_outage
+                if self._failures < copying.ATTEMPTS:
+                    self._retry_at = clock.monotonic() + copying.backoff_s(self._failures)
+                    if is_outage:
+                        self._copier.suspend(error)
+                    return
+            self._failures = 0
+            self._report.add("bucket", bucket=self._run.buckets[number], detail=reason_of(error))
+            self._left_out.add(number)
 
-    def _compare(self, bucket: BucketView, keys: _Keys) -> None:
+    def _compare_keys(self, bucket: BucketView, keys: _Keys) -> None:
         for key, theirs, ours in keys:
             sizes = {one.identity: one.size for one in ours}
-            for version in theirs:
+            there = {str(version.identity(bucket)): version for version in reversed(theirs)}
+            if [one for one in there if one in sizes] != [one for one in sizes if one in there]:
+                self._report.add("order", bucket=bucket.name, key=key)
+            for identity, version in reversed(there.items()):
                 self._report.compared += 1
-                if sizes.pop(str(version.identity(bucket)), None) != version.size:
+                if sizes.pop(identity, None) != version.size:
                     self._report.add(
                         "missing", bucket=bucket.name, key=key, version=version.version_id
                     )
@@ -182,17 +213,14 @@ class Importer:
                     "extra", bucket=bucket.name, key=key, version=identity.replace("-", "")
                 )
 
-    def _save(self, number: int, phase: str, after: str) -> None:
-        self._run.position, self._run.report = [number, phase, after], asdict(self._report)
+    @transaction.atomic
+    def _save(self) -> None:
+        self._copier.record()
+        self._run.position = [self._listed[0], "copy", self._listed[1]]
+        self._run.comparison = [*self._compared, sorted(self._left_out), self._failures]
+        self._run.report = asdict(self._report)
         self._run.save(force_update=True)
 
 
-def _raise_if_temporary(error: Exception) -> None:
-    """The job retries an overloaded or failing store. A source's 500 may be one broken object."""
-    status = (
-        error.response["ResponseMetadata"]["HTTPStatusCode"]
-        if isinstance(error, ClientError)
-        else getattr(error, "status", 0)
-    )
-    if status in (429, 502, 503, 504, 507):
-        raise error
+def _last_key(keys: _Keys) -> str:
+    return keys[-1][0].partition("\0")[0]

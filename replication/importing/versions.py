@@ -2,29 +2,34 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import re
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import groupby
+from itertools import groupby, islice
 from typing import Any
 from uuid import UUID
 
 from buckets.values import BucketView
-from core.errors import NoSuchBucket
-from core.io.streams import EMPTY, PIECE
+from core.db.pools import MISC
+from core.errors import IncompleteBody, NoSuchBucket
+from core.io.streams import EMPTY
 from objects.authorization import look_up
+from objects.metadata.found import Found
 from objects.services import tagging
 from objects.store import Store
 from objects.validation import STORED_HEADERS
-from replication import receive, remotes
-from replication.manifest import Encryption, Manifest, ObjectLock
+from replication import inventory, receive
+from replication.manifest import Encryption, Manifest, ObjectLock, Piece
+from replication.pump import piece_bytes, size_class
+from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient, error_code
+from replication.staging import Staging
 from tenants.principal import SYSTEM
 
 _META = "x-amz-meta-"
+_IS_HERE = "SELECT true FROM version WHERE id = %s"
 
 
 @dataclass
@@ -37,6 +42,8 @@ class RemoteVersion:
     is_marker: bool
     is_latest: bool
     ordinal: int = 0
+    # The time that it gets here, if that is not `modified`.
+    placed_at: datetime | None = None
 
     def identity(self, bucket: BucketView) -> UUID:
         """Its id here: the same in every run, and starting with its time as our own ids do."""
@@ -47,94 +54,161 @@ class RemoteVersion:
         return UUID(bytes=millisecond.to_bytes(6) + digest.digest()[:10])
 
 
-def listing(client: Any, bucket: str, after: str, *, is_versioned: bool) -> Iterator[RemoteVersion]:
+def listing(
+    client: RemoteClient, bucket: str, after: str, *, is_versioned: bool
+) -> Iterator[RemoteVersion]:
     """By key, and oldest first within a key."""
-    for _, group in groupby(_rows(client, bucket, after, is_versioned), key=lambda one: one.key):
-        versions = list(group)[::-1]  # the sort is stable, so ties keep this order
-        versions.sort(key=lambda one: (one.modified, one.is_latest))
-        for _, tied in groupby(versions, key=lambda one: one.modified):
+    for key, group in groupby(_rows(client, bucket, after, is_versioned), lambda one: one.key):
+        # The sort is stable, so versions of one second keep the source's order.
+        versions = list(islice(group, inventory.MAX_KEY_VERSIONS + 1))[::-1]
+        if len(versions) > inventory.MAX_KEY_VERSIONS:
+            raise BadAnswer(f"The source lists the key {key!r} without end.")
+        # S3 dates a multipart object from the start of its upload, so the current version may
+        # seem older than one that it replaced.
+        newest = max(one.modified for one in versions)
+        for version in versions:
+            if version.is_latest and version.modified < newest:
+                version.placed_at = newest
+        versions.sort(key=lambda one: (one.placed_at or one.modified, one.is_latest))
+        for moment, tied in groupby(versions, key=lambda one: one.placed_at or one.modified):
             for number, version in enumerate(tied):
-                version.ordinal = version.modified.microsecond * 10**6 + number
+                version.ordinal = moment.microsecond * 10**6 + number
                 yield version
 
 
-def _rows(client: Any, bucket: str, after: str, is_versioned: bool) -> Iterator[RemoteVersion]:
+def _rows(
+    client: RemoteClient, bucket: str, after: str, is_versioned: bool
+) -> Iterator[RemoteVersion]:
     operation, marker = (
         ("list_object_versions", "KeyMarker") if is_versioned else ("list_objects_v2", "StartAfter")
     )
-    for page in client.get_paginator(operation).paginate(Bucket=bucket, **{marker: after}):
-        rows = [
-            RemoteVersion(
-                row["Key"],
-                row.get("VersionId", ""),
-                row["LastModified"],
-                row.get("Size", 0),
-                row.get("ETag", "").strip('"'),
-                kind == "DeleteMarkers",
-                row.get("IsLatest", True),
-            )
-            for kind in ("Contents", "Versions", "DeleteMarkers")
-            for row in page.get(kind, ())
-            if row["Key"] > after
-        ]
-        yield from sorted(rows, key=lambda one: one.key)
+    for page in client.pages(operation, Bucket=bucket, **{marker: after}):
+        try:
+            rows = [
+                (row["Key"], row.get("Position", 0), _version(row, kind == "DeleteMarkers"))
+                for kind in ("Contents", "Versions", "DeleteMarkers")
+                for row in page.get(kind, ())
+                if row["Key"] > after
+            ]
+        except KeyError as error:
+            raise BadAnswer(f"A row of the source's listing has no {error}.") from None
+        yield from (row[2] for row in sorted(rows, key=lambda row: row[:2]))
 
 
-async def copy(
-    store: Store,
-    client: Any,
-    bucket: BucketView,
-    version: RemoteVersion,
-    known_tags: dict[str, str] | None,
-) -> None:
-    """Copy a version; if it is here already, with `known_tags`, only its changed tags."""
-    found = await look_up(store, SYSTEM.key_id, bucket.name)
-    if found.bucket is None or found.bucket.id != bucket.id:
-        raise NoSuchBucket(bucket_name=bucket.name)
-    where = {"Bucket": bucket.name, "Key": version.key}
-    if version.version_id:
-        where["VersionId"] = version.version_id
-    manifest = Manifest(
-        action="put",
-        identity=version.identity(bucket),
-        force=True,
-        last_modified=version.modified.replace(microsecond=0),
-        ordinal=version.ordinal,
-        is_marker=version.is_marker,
-        is_null=version.version_id in ("", "null"),
-        size=version.size,
-        etag=re.sub(r"[^-A-Za-z0-9]", "", version.etag)[:128],
-        tags={} if version.is_marker else await asyncio.to_thread(_tags, client, where),
+def _version(row: dict[str, Any], is_marker: bool) -> RemoteVersion:
+    return RemoteVersion(
+        row["Key"],
+        row.get("VersionId", ""),
+        row["LastModified"],
+        row.get("Size", 0),
+        row.get("ETag", "").strip('"'),
+        is_marker,
+        row.get("IsLatest", True),
     )
-    if known_tags == manifest.tags:
-        return
-    if known_tags is not None:
-        await _retag(store, bucket, version.key, manifest)
-    elif version.is_marker:
-        await receive.commit(store, found, version.key, manifest, EMPTY, status=None)
-    else:
-        response = await asyncio.to_thread(client.get_object, **where, IfMatch=f'"{version.etag}"')
-        headers = response["ResponseMetadata"]["HTTPHeaders"]
-        manifest.headers = {name: headers[name] for name in headers.keys() & STORED_HEADERS}
-        manifest.metadata = {
-            n.removeprefix(_META): v for n, v in headers.items() if n.startswith(_META)
-        }
-        if "ServerSideEncryption" in response:
-            manifest.encryption = Encryption(mode="AES256")
-        manifest.lock = _lock(response)
-        is_md5 = (
-            re.fullmatch("[0-9a-f]{32}", version.etag) and "ServerSideEncryption" not in response
+
+
+class Copy:
+    """Copies one version of the source into a bucket of the same name."""
+
+    def __init__(
+        self, store: Store, client: RemoteClient, bucket: BucketView, version: RemoteVersion
+    ) -> None:
+        self._store, self._client, self._bucket, self._version = store, client, bucket, version
+        self._where = {"Bucket": bucket.name, "Key": version.key}
+        if version.version_id:
+            self._where["VersionId"] = version.version_id
+
+    async def step(self, known_tags: dict[str, str] | None) -> bool:
+        """Copy the version, or the next piece of a large one. Returns whether it is finished.
+
+        If it is here already, with `known_tags`, only changed tags are copied.
+        """
+        store, version, manifest = self._store, self._version, self._manifest()
+        found = await self._find()
+        if version.is_marker:
+            await receive.commit(store, found, version.key, manifest, EMPTY, status=None)
+            return True
+        manifest.tags = await _tags(self._client, self._where)
+        if known_tags is None:
+            # A worker may have been killed between the last piece and its record.
+            if size_class(version.size) == "large" and await self._is_here(manifest):
+                return True
+            return await self._download(found, manifest)
+        if known_tags != manifest.tags:
+            await _retag(store, self._bucket, version.key, manifest)
+        return True
+
+    async def abandon(self) -> None:
+        """Drop the pieces that have arrived."""
+        if size_class(self._version.size) == "large":
+            await (await self._staging(await self._find(), self._manifest())).discard()
+
+    def _manifest(self) -> Manifest:
+        version = self._version
+        return Manifest(
+            action="put",
+            identity=version.identity(self._bucket),
+            force=True,
+            last_modified=(version.placed_at or version.modified).replace(microsecond=0),
+            ordinal=version.ordinal,
+            is_marker=version.is_marker,
+            is_null=version.version_id in ("", "null"),
+            size=version.size,
+            etag=re.sub(r"[^-A-Za-z0-9]", "", version.etag)[:128],
         )
+
+    async def _find(self) -> Found:
+        found = await look_up(self._store, SYSTEM.key_id, self._bucket.name)
+        if found.bucket is None or found.bucket.id != self._bucket.id:
+            raise NoSuchBucket(bucket_name=self._bucket.name)
+        return found
+
+    async def _is_here(self, manifest: Manifest) -> bool:
+        return bool(await self._store.lanes.fetch(MISC, _IS_HERE, (manifest.identity,)))
+
+    async def _staging(self, found: Found, manifest: Manifest) -> Staging:
+        manifest.piece = Piece(size=piece_bytes(manifest.size))
+        staging = Staging(self._store, found, self._version.key, manifest)
+        await staging.load()
+        return staging
+
+    async def _download(self, found: Found, manifest: Manifest) -> bool:
+        version, staging, part = self._version, None, range(manifest.size)
+        asked = self._where | {"IfMatch": f'"{version.etag}"'}
+        if size_class(version.size) == "large":
+            staging, size = await self._staging(found, manifest), piece_bytes(version.size)
+            # If only the commit is missing, the last piece is fetched again for its headers.
+            part = part[min(staging.received, version.size - 1) // size * size :][:size]
+            manifest.piece = Piece(size=size, offset=part.start)
+            asked["Range"] = f"bytes={part.start}-{part.stop - 1}"
+        response = await self._client.acall("get_object", **asked)
         with closing(response["Body"]) as stream:
+            md5 = _describe(manifest, version, response)
+            if staging is not None and "ContentRange" in response:
+                if response["ContentRange"] != f"bytes {part.start}-{part.stop - 1}/{version.size}":
+                    raise BadAnswer(f"The source sent the wrong range, {response['ContentRange']}.")
+                content = _Download(self._client, stream, len(part))
+                return (await staging.add(manifest, content, status=None, md5=md5)).is_complete
+            manifest.piece = None  # a source may ignore the range
+            content = _Download(self._client, stream, version.size)
             await receive.commit(
-                store,
-                found,
-                version.key,
-                manifest,
-                _Download(stream, version.size),
-                status=None,
-                md5=bytes.fromhex(version.etag) if is_md5 else None,
+                self._store, found, version.key, manifest, content, status=None, md5=md5
             )
+        return True
+
+
+def _describe(manifest: Manifest, version: RemoteVersion, response: dict[str, Any]) -> bytes | None:
+    """Add what GetObject says to the manifest. Returns the MD5 of the bytes, if it is known."""
+    headers = response["ResponseMetadata"]["HTTPHeaders"]
+    manifest.headers = {name: headers[name] for name in headers.keys() & STORED_HEADERS}
+    manifest.metadata = {
+        n.removeprefix(_META): v for n, v in headers.items() if n.startswith(_META)
+    }
+    manifest.lock = _lock(response)
+    if "ServerSideEncryption" in response:
+        manifest.encryption = Encryption(mode="AES256")
+        return None
+    return bytes.fromhex(version.etag) if re.fullmatch("[0-9a-f]{32}", version.etag) else None
 
 
 def _lock(response: dict[str, Any]) -> ObjectLock | None:
@@ -152,20 +226,25 @@ async def _retag(store: Store, bucket: BucketView, key: str, manifest: Manifest)
             await tagging.put(store, found, key, manifest.tags)
 
 
-def _tags(client: Any, where: dict[str, str]) -> dict[str, str]:
+async def _tags(client: RemoteClient, where: dict[str, str]) -> dict[str, str]:
     try:
-        return {tag["Key"]: tag["Value"] for tag in client.get_object_tagging(**where)["TagSet"]}
-    except remotes.CLIENT_ERRORS as error:
-        if remotes.error_code(error) in ("NotImplemented", "NoSuchTagSet"):
+        answer = await client.acall("get_object_tagging", **where)
+    except CLIENT_ERRORS as error:
+        if error_code(error) in ("NotImplemented", "NoSuchTagSet"):
             return {}
         raise
+    return {tag["Key"]: tag["Value"] for tag in answer.get("TagSet", ())}
 
 
 class _Download:
-    def __init__(self, stream: Any, size: int) -> None:
+    def __init__(self, client: RemoteClient, stream: Any, size: int) -> None:
         self.length: int | None = size
         self.trailer: dict[str, str] = {}
-        self._stream = stream
+        self._client, self._stream, self._left = client, stream, size
 
     async def read(self) -> bytes:
-        return bytes(await asyncio.to_thread(self._stream.read, PIECE))
+        piece = await self._client.read(self._stream)
+        self._left -= len(piece)
+        if self._left < 0 or (self._left and not piece):
+            raise IncompleteBody("The source sent more or fewer bytes than it had listed.")
+        return piece

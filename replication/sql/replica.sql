@@ -133,24 +133,128 @@ BEGIN
 END
 $$;
 
--- One row of commit_versions. `body`: the version's columns, identity, extents, force, lock, and
--- action (put, amend or delete). Repeating it changes nothing.
+-- The id of a tombstone; with the nil uuid, the digest of a key. It retains no deleted key.
+CREATE OR REPLACE FUNCTION tombstone_id(the_bucket uuid, the_key text, identity uuid) RETURNS uuid
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(position_marker(the_bucket, the_key, identity), 1, 16), 'hex')::uuid
+$$;
+
+CREATE OR REPLACE FUNCTION tombstone_key(the_bucket uuid, the_key text) RETURNS uuid LANGUAGE sql STABLE AS $$
+    SELECT tombstone_id(the_bucket, the_key, '00000000-0000-0000-0000-000000000000')
+$$;
+
+-- Record that a replica must not arrive again. `the_marker` is set for a delete marker that must return if an
+-- older version arrives.
+CREATE OR REPLACE FUNCTION record_tombstone(the_bucket uuid, the_key text, identity uuid, the_marker jsonb)
+RETURNS void LANGUAGE sql AS $$
+    INSERT INTO replication_tombstone AS t (id, bucket_id, key_digest, marker)
+    VALUES (tombstone_id(the_bucket, the_key, identity), the_bucket,
+            CASE WHEN the_marker IS NOT NULL THEN tombstone_key(the_bucket, the_key) END, the_marker)
+    ON CONFLICT (id) DO UPDATE SET key_digest = excluded.key_digest, marker = excluded.marker
+        WHERE t.marker IS DISTINCT FROM excluded.marker
+$$;
+
+-- Listing positions are the only record of what an earlier release deleted.
+CREATE OR REPLACE FUNCTION has_tombstone(the_bucket uuid, the_key text, identity uuid) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (SELECT FROM replication_tombstone WHERE id = tombstone_id(the_bucket, the_key, identity))
+        OR coalesce(recall_position(the_bucket, the_key, identity),
+                    recall_position(the_bucket, the_key, replica_alias(the_bucket, identity))) IS NOT NULL
+$$;
+
+-- The trigger of a deleted bucket. The job deletes its tombstones in small steps.
+CREATE OR REPLACE FUNCTION release_tombstones() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM replication_tombstone WHERE bucket_id = OLD.id) THEN
+        PERFORM owe('replication_resync', OLD.id::text);
+    END IF;
+    RETURN NULL;
+END
+$$;
+
+-- `made` with its identity as its id, or with the alias if that id is taken.
+CREATE OR REPLACE FUNCTION with_replica_id(made version, identity uuid) RETURNS version LANGUAGE plpgsql AS $$
+BEGIN
+    made.id := CASE WHEN EXISTS (SELECT FROM version WHERE id = identity)
+                    THEN replica_alias(made.bucket_id, identity) ELSE identity END;
+    made.source_id := nullif(identity, made.id);
+    RETURN made;
+END
+$$;
+
+-- Lifecycle removes a delete marker that hides nothing, but the version that it deleted may still be on its way.
+-- Put back the markers that are newer than `made`, so that it does not become current. Returns how many.
+CREATE OR REPLACE FUNCTION restore_markers(made version, identity uuid) RETURNS integer LANGUAGE plpgsql AS $$
+DECLARE
+    expired version;
+    restored integer := 0;
+BEGIN
+    FOR expired IN
+        SELECT m.* FROM replication_tombstone t, jsonb_populate_record(NULL::version, t.marker || jsonb_build_object(
+            'bucket_id', made.bucket_id, 'key', made.key, 'is_marker', true, 'is_null', false, 'size', 0,
+            'etag', '', 'headers', '{}'::jsonb, 'metadata', '{}'::jsonb, 'tags', '{}'::jsonb,
+            'storage_class', 'STANDARD', 'storage_policy', '', 'lock_hold', false, 'replication', 'REPLICA')) m
+        WHERE t.key_digest = tombstone_key(made.bucket_id, made.key)
+          AND (m.last_modified, m.ordinal, m.id) > (made.last_modified, made.ordinal, identity)
+        ORDER BY m.last_modified, m.ordinal, m.id
+    LOOP
+        PERFORM record_tombstone(made.bucket_id, made.key, expired.id, NULL);
+        -- Only `made` is to be hidden, never an older version that is current here.
+        CONTINUE WHEN EXISTS (
+            SELECT FROM version v WHERE v.bucket_id = made.bucket_id AND v.key = made.key AND v.is_latest
+                AND NOT v.is_marker AND (v.last_modified, coalesce(v.ordinal, 0), coalesce(v.source_id, v.id))
+                                        < (expired.last_modified, expired.ordinal, expired.id));
+        PERFORM insert_replica(with_replica_id(expired, expired.id), '[]');
+        restored := restored + 1;
+    END LOOP;
+    RETURN restored;
+END
+$$;
+
+-- Take the extents of a replica that arrived in pieces, and drop the upload that held them. NULL if a piece is
+-- gone. The caller holds the upload's lock.
+CREATE OR REPLACE FUNCTION take_staged_extents(body jsonb, moment timestamptz) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+    the_upload uuid := body ->> 'upload_id';
+    listed uuid[] := ARRAY(SELECT jsonb_array_elements_text(body -> 'part_ids')::uuid);
+    extents jsonb;
+BEGIN
+    IF cardinality(listed) <> (SELECT count(*) FROM unnest(listed) AS wanted (id)
+                               WHERE (SELECT p.upload_id FROM part p WHERE p.id = wanted.id) = the_upload)
+       OR NOT hold_parts(listed) THEN
+        RETURN NULL;
+    END IF;
+    SELECT jsonb_agg(jsonb_build_array(e.segment_id, e."offset", e.record_size, e.skip, e.length)
+                     ORDER BY p.place, e.position) INTO extents
+    FROM unnest(listed) WITH ORDINALITY AS p (id, place),
+         LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e;
+    PERFORM commit_abort(
+        jsonb_build_object('upload_id', the_upload, 'bucket_id', body -> 'bucket_id', 'key', body -> 'key'), moment);
+    RETURN extents;
+END
+$$;
+
+-- One row of commit_versions. `body`: the version's columns, identity, force, lock, action (put, amend or
+-- delete), and either extents, or the upload_id and part_ids of staged pieces. Repeating it changes nothing.
 CREATE OR REPLACE FUNCTION commit_replica(body jsonb, versioning text, moment timestamptz)
 RETURNS commit_outcome LANGUAGE plpgsql AS $$
 DECLARE
     made version := jsonb_populate_record(NULL::version, body);
     identity uuid := body ->> 'identity';
     alias uuid := replica_alias(made.bucket_id, identity);
+    extents jsonb := coalesce(body -> 'extents', '[]');
     old version;
-    removed commit_outcome := ROW('done', NULL, NULL, moment, false, false, 0, 0, 0);
-    result commit_outcome := removed;
+    besides commit_outcome := ROW('done', NULL, NULL, moment, false, false, 0, 0, 0);
+    result commit_outcome := besides;
 BEGIN
     SELECT * INTO old FROM version WHERE id IN (identity, alias)
         AND (bucket_id = made.bucket_id AND key = made.key) IS TRUE;
     IF body ->> 'action' = 'delete' THEN
-        -- The position doubles as a tombstone, against a put that is repeated or arrives late.
-        PERFORM record_position(made.bucket_id, made.key, identity, coalesce(old.rank, 0));
         IF old.id IS NULL THEN
+            -- Against a put that is repeated or arrives late.
+            PERFORM record_tombstone(made.bucket_id, made.key, identity, NULL);
+            PERFORM reach_standby();
             RETURN result;
         END IF;
         RETURN commit_delete_version(
@@ -169,9 +273,7 @@ BEGIN
         result.outcome := 'absent';
         RETURN result;
     END IF;
-    IF NOT (body ->> 'force')::boolean AND coalesce(
-        recall_position(made.bucket_id, made.key, identity), recall_position(made.bucket_id, made.key, alias)
-    ) IS NOT NULL THEN
+    IF NOT (body ->> 'force')::boolean AND has_tombstone(made.bucket_id, made.key, identity) THEN
         RETURN result;
     END IF;
     IF versioning = '' THEN
@@ -182,15 +284,26 @@ BEGIN
             result.outcome := 'precondition';
             RETURN result;
         END IF;
-        removed := remove_version(old, moment);
+    END IF;
+    IF body ? 'upload_id' THEN
+        extents := take_staged_extents(body, moment);
+        IF extents IS NULL THEN
+            result.outcome := 'no_upload';
+            RETURN result;
+        END IF;
+    END IF;
+    IF versioning = '' THEN
+        besides := remove_version(old, moment);
+    ELSIF NOT made.is_marker THEN
+        besides.versions := restore_markers(made, identity);
+    ELSIF (body ->> 'force')::boolean AND has_tombstone(made.bucket_id, made.key, identity) THEN
+        PERFORM record_tombstone(made.bucket_id, made.key, identity, NULL);  -- no need to restore it any more
     END IF;
     made.is_null := made.is_null AND NOT EXISTS (SELECT FROM null_version(made.bucket_id, made.key));
-    made.id := CASE WHEN EXISTS (SELECT FROM version WHERE id = identity) THEN alias ELSE identity END;
-    made.source_id := nullif(identity, made.id);
-    result := insert_replica(made, coalesce(body -> 'extents', '[]'));
-    result.bytes := result.bytes + removed.bytes;
-    result.objects := result.objects + removed.objects;
-    result.versions := result.versions + removed.versions;
+    result := insert_replica(with_replica_id(made, identity), extents);
+    result.bytes := result.bytes + besides.bytes;
+    result.objects := result.objects + besides.objects;
+    result.versions := result.versions + besides.versions;
     RETURN result;
 END
 $$;

@@ -1,4 +1,7 @@
-"""Signed requests to a bucket of a remote, with bodies streamed in constant memory."""
+"""Signed requests to a bucket of a remote, with bodies streamed in constant memory.
+
+Each exchange has a deadline, which only the bytes of the request's body move.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +16,35 @@ from urllib.parse import quote, urlencode
 import aiohttp
 from yarl import URL
 
-from core.errors import NoSuchKey, NoSuchObjectLockConfiguration, StoreError
+from core.errors import NoSuchKey, NoSuchObjectLockConfiguration, NoSuchUpload, StoreError
 from core.signing.sigv4 import UNSIGNED
 from core.signing.sigv4_client import Signer
+from replication import remote_client
+from replication.changes import READ_S
+from replication.errors import Down, Refused, Unavailable
 from replication.models import Remote
-from replication.remotes import CONNECT_S, IDLE_S, secret_of
-from replication.targets.base import Refused, Target, Unavailable
+from replication.remote_client import (
+    CONNECT_S,
+    LISTING_FACTOR,
+    MAX_ANSWER_BYTES,
+    MIN_BYTES_PER_S,
+    secret_of,
+)
 
-_OUTAGE_STATUSES = (429, 502, 503, 504, 507)
-_OUTAGE_CODES = ("InvalidAccessKeyId", "InvalidBucketState", "NoSuchBucket")
-_PACED_BYTES = 16 << 10
+_BUSY_STATUSES = (502, 503, 504)
+_DOWN_STATUSES = (429, 507)
+_DOWN_CODES = ("InvalidAccessKeyId", "InvalidBucketState", "NoSuchBucket")
+_NOT_FOUND: dict[str, type[StoreError]] = {
+    "NoSuchKey": NoSuchKey,
+    "NoSuchVersion": NoSuchKey,
+    "NoSuchUpload": NoSuchUpload,
+    NoSuchObjectLockConfiguration.code: NoSuchObjectLockConfiguration,
+}
+_PACED_BYTES, _UNPACED_BYTES = 16 << 10, 256 << 10
+# Only listings are longer.
+_SHORT_ANSWER_BYTES = 1 << 20
+# Socket buffers take bytes long before a slow link delivers them. This allows for that delay.
+_BUFFERED_S = 120.0
 
 
 def xml_value(document: bytes, name: str) -> str:
@@ -30,11 +52,11 @@ def xml_value(document: bytes, name: str) -> str:
     return unescape(match[1]) if match else ""
 
 
-class HttpTarget(Target):
+class RemoteBucket:
     """`bandwidth` is in bytes per second; 0 for no limit."""
 
     def __init__(self, remote: Remote, bucket: str, bandwidth: float) -> None:
-        self._url = f"{remote.endpoint}/{bucket}"
+        self._endpoint, self._bucket = remote.endpoint, bucket
         self._signer = Signer(remote.access_key, secret_of(remote), remote.region)
         self._session: aiohttp.ClientSession | None = None
         self._bandwidth = bandwidth
@@ -47,33 +69,30 @@ class HttpTarget(Target):
         query: Mapping[str, str],
         headers: Mapping[str, str] | None = None,
         body: bytes | AsyncIterator[bytes] = b"",
+        *,
+        extra_s: float = 0.0,
     ) -> tuple[Mapping[str, str], bytes]:
-        """The headers and body of a successful response. A streamed body needs content-length."""
-        if self._session is None:
-            self._session = aiohttp.ClientSession(
-                timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_S),
-                skip_auto_headers=("Content-Type",),
-                cookie_jar=aiohttp.DummyCookieJar(),
-            )
-        url = f"{self._url}/{quote(key)}?{urlencode(query, quote_via=quote)}".removesuffix("?")
-        signed = self._signer.headers(method, url, payload_hash=UNSIGNED, headers=headers)
+        """The headers and body of a successful response. A streamed body needs content-length.
+
+        `extra_s` extends the deadline of a request that takes a server long to carry out.
+        """
+        path = f"{self._bucket}/{quote(key)}?{urlencode(query, quote_via=quote)}".removesuffix("?")
+        url = f"{self._endpoint}/{path}"
         if isinstance(body, bytes):
             await self._pace(len(body))
-        try:
-            async with asyncio.timeout(IDLE_S) as deadline:
-                data = body if isinstance(body, bytes) else self._paced(body, deadline)
-                # Stored header values are bytes as Latin-1; aiohttp sends text as UTF-8.
-                sent = {n: v.encode("latin-1").decode(errors="replace") for n, v in signed.items()}
-                async with self._session.request(
-                    method, URL(url, encoded=True), headers=sent, data=data, allow_redirects=False
-                ) as response:
-                    document = await response.read()
-        except (aiohttp.ClientError, TimeoutError) as error:
-            if isinstance(error.__cause__, StoreError):
-                raise error.__cause__ from None  # our own bytes could not be read
-            raise Unavailable(str(error) or "The remote did not answer in time.") from error
-        _check(response.status, document)
-        return response.headers, document
+            extra_s += min(len(body) / MIN_BYTES_PER_S, _BUFFERED_S)
+        signed = self._signer.headers(method, url, payload_hash=UNSIGNED, headers=headers)
+        # Stored header values are bytes as Latin-1; aiohttp sends text as UTF-8.
+        sent = {n: v.encode("latin-1").decode(errors="replace") for n, v in signed.items()}
+        limit = _SHORT_ANSWER_BYTES
+        if method == "GET" and not key:
+            limit, extra_s = MAX_ANSWER_BYTES, (LISTING_FACTOR - 1) * remote_client.ANSWER_S
+        return await self._exchange(method, url, sent, body, extra_s, limit)
+
+    async def service_headers(self, query: str) -> Mapping[str, str]:
+        """The headers of the answer to an unsigned `GET /?QUERY`."""
+        url = f"{self._endpoint}/?{query}"
+        return (await self._exchange("GET", url, {}, b"", 0.0, _SHORT_ANSWER_BYTES))[0]
 
     async def put_document(self, key: str, query: Mapping[str, str], document: str) -> None:
         body = document.encode()
@@ -84,16 +103,69 @@ class HttpTarget(Target):
         if self._session is not None:
             await self._session.close()
 
+    async def _exchange(
+        self,
+        method: str,
+        url: str,
+        headers: Mapping[str, str],
+        body: bytes | AsyncIterator[bytes],
+        extra_s: float,
+        limit_bytes: int,
+    ) -> tuple[Mapping[str, str], bytes]:
+        if self._session is None:
+            self._session = aiohttp.ClientSession(
+                timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_S),
+                skip_auto_headers=("Content-Type", "Accept-Encoding"),
+                cookie_jar=aiohttp.DummyCookieJar(),
+                auto_decompress=False,
+                middlewares=(_never_repeat,),
+            )
+        document = bytearray()
+        try:
+            async with asyncio.timeout(remote_client.ANSWER_S + extra_s) as deadline:
+                data = body if isinstance(body, bytes) else self._paced(body, deadline)
+                async with self._session.request(
+                    method,
+                    URL(url, encoded=True),
+                    headers=headers,
+                    data=data,
+                    allow_redirects=False,
+                ) as response:
+                    async for piece in response.content.iter_any():
+                        document += piece
+                        if len(document) > limit_bytes:
+                            raise Unavailable("The remote's answer is too long.")
+        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
+            raise Down(str(error)) from error
+        except (aiohttp.ClientError, TimeoutError) as error:
+            if isinstance(error.__cause__, StoreError):
+                raise error.__cause__ from None  # our own bytes could not be read
+            raise Unavailable(str(error) or "The remote did not answer in time.") from error
+        _check(response.status, bytes(document))
+        return response.headers, bytes(document)
+
     async def _paced(
         self, body: AsyncIterator[bytes], deadline: asyncio.Timeout
     ) -> AsyncIterator[bytes]:
+        """Each byte earns time. Pacing and reading our own bytes do not use any up."""
+        now = asyncio.get_running_loop().time
+        step = _PACED_BYTES if self._bandwidth else _UNPACED_BYTES
+        left_s = remote_client.ANSWER_S
+        deadline.reschedule(now() + left_s + READ_S)
         async for piece in body:
-            step = _PACED_BYTES if self._bandwidth else len(piece)
             for start in range(0, len(piece), step):
+                part = piece[start : start + step]
                 deadline.reschedule(None)
-                await self._pace(min(step, len(piece) - start))
-                deadline.reschedule(asyncio.get_running_loop().time() + IDLE_S)
-                yield piece[start : start + step]
+                await self._pace(len(part))
+                left_s = min(
+                    left_s + len(part) / MIN_BYTES_PER_S, remote_client.ANSWER_S + _BUFFERED_S
+                )
+                ends = now() + left_s
+                deadline.reschedule(ends)
+                yield part
+                left_s = ends - now()
+                deadline.reschedule(ends + READ_S)
+        deadline.reschedule(now() + max(left_s, remote_client.ANSWER_S))
 
     async def _pace(self, size_bytes: int) -> None:
         if self._bandwidth:
@@ -102,18 +174,29 @@ class HttpTarget(Target):
             await asyncio.sleep(self._free_at - now)
 
 
+async def _never_repeat(
+    request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
+    """aiohttp repeats a PUT or DELETE whose answer is lost, and each would create a version."""
+    try:
+        return await send(request)
+    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
+        if request.method in ("GET", "HEAD") or isinstance(error, aiohttp.ClientConnectorError):
+            raise
+        raise aiohttp.ClientConnectionError(str(error)) from error.__cause__
+
+
 def _check(status: int, document: bytes) -> None:
     # CompleteMultipartUpload can fail with the status 200.
     if status < 300 and not (document.lstrip().startswith(b"<") and b"<Error>" in document):
         return
     code = xml_value(document, "Code")
     reason = f"The remote answered {status} {code}: {xml_value(document, 'Message')}"[:500]
-    if code in ("NoSuchKey", "NoSuchVersion"):
-        raise NoSuchKey(reason)
-    if code == NoSuchObjectLockConfiguration.code:
-        raise NoSuchObjectLockConfiguration(reason)
+    if code in _NOT_FOUND:
+        raise _NOT_FOUND[code](reason)
     # One key's provider being down must not hold up the objects under other keys.
-    is_outage = (status in _OUTAGE_STATUSES or code in _OUTAGE_CODES) and not code.startswith(
-        "KMS."
-    )
-    raise (Unavailable if is_outage else Refused)(reason)
+    if code.startswith("KMS."):
+        raise Refused(reason)
+    if status in _DOWN_STATUSES or code in _DOWN_CODES:
+        raise Down(reason)
+    raise (Unavailable if status in _BUSY_STATUSES else Refused)(reason)

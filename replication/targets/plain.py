@@ -2,155 +2,220 @@
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, suppress
 from html import escape
-from urllib.parse import quote, urlencode
 from uuid import UUID
+
+import orjson
 
 from core.db.pools import MISC
 from core.errors import NoSuchKey
-from core.io.streams import Body
+from django_common import statements
 from objects.store import Store
-from replication import remotes
+from replication.changes import Change
+from replication.errors import Unavailable, reason_of
 from replication.inventory import Entry
 from replication.manifest import Manifest
-from replication.models import Link, Remote
-from replication.targets import plain_protection
-from replication.targets.base import Refused, Unavailable
-from replication.targets.http import HttpTarget, xml_value
-
-PART_BYTES = 1 << 30
+from replication.models import Link, Remote, Transfer
+from replication.remote_client import CLIENT_ERRORS, RemoteClient
+from replication.targets import plain_protection, plain_versions
+from replication.targets.base import Target
+from replication.targets.http import RemoteBucket
+from replication.targets.plain_upload import PlainUpload
 
 _ONE = "FROM replication_plain_replica WHERE link_id = %s AND identity = %s"
+# The transfer becomes a put, which sends nothing if it is repeated. A removed link is left alone.
 _REMEMBER = """
-    INSERT INTO replication_plain_replica (id, link_id, identity, remote_id)
-    VALUES (gen_random_uuid(), %s, %s, %s)
-    ON CONFLICT (link_id, identity) DO UPDATE SET remote_id = excluded.remote_id
+    WITH sent AS (UPDATE replication_transfer SET action = 'put' WHERE id = %s RETURNING link_id)
+    INSERT INTO replication_plain_replica (id, link_id, identity, remote_id, former_ids)
+    SELECT gen_random_uuid(), link_id, %s, %s, %s::jsonb FROM sent
+    ON CONFLICT (link_id, identity)
+    DO UPDATE SET remote_id = excluded.remote_id, former_ids = excluded.former_ids
 """
-# Of a key's versions, the newest that is either this one or already sent.
+_OF_OTHERS = """
+    SELECT remote_id FROM replication_plain_replica
+     WHERE link_id = %s AND remote_id = ANY (%s) AND (identity = %s) IS NOT TRUE
+"""
+# Of a key's versions, the newest that has been sent.
 _NEWEST = """
     SELECT coalesce(source_id, id) FROM version v WHERE bucket_id = %s AND key = %s
-       AND (coalesce(source_id, id) = %s OR EXISTS (SELECT FROM replication_plain_replica
-            WHERE link_id = %s AND identity = coalesce(v.source_id, v.id)))
+       AND EXISTS (SELECT FROM replication_plain_replica
+                    WHERE link_id = %s AND identity = coalesce(v.source_id, v.id))
      ORDER BY rank LIMIT 1
+"""
+# The versions that are there and newer than one that has just arrived, unless they follow anyway.
+_REORDER = """
+    SELECT (hidden.v).id, queue_transfer(%(link)s, 'reorder', hidden.v, false) FROM (
+        SELECT v FROM version sent, version v
+         WHERE sent.id = %(version)s AND v.bucket_id = sent.bucket_id AND v.key = sent.key
+           AND v.rank < sent.rank
+           AND EXISTS (SELECT FROM replication_plain_replica
+                        WHERE link_id = %(link)s AND identity = coalesce(v.source_id, v.id)
+                       OFFSET 0)
+           AND NOT EXISTS (SELECT FROM replication_transfer
+                            WHERE version_id = v.id AND link_id = %(link)s AND id > %(transfer)s
+                              AND action NOT IN ('amend', 'delete') OFFSET 0)
+         ORDER BY v.rank DESC OFFSET 0) hidden
 """
 
 
-class PlainTarget(HttpTarget):
+class PlainTarget(Target):
     keeps_identity = False
 
     def __init__(self, store: Store, link: Link, remote: Remote, bandwidth: float) -> None:
-        super().__init__(remote, link.target_bucket, bandwidth)
+        self._http = RemoteBucket(remote, link.target_bucket, bandwidth)
         self._lanes = store.lanes
         self._link = link
         self._remote = remote
+        # The transfers that added nothing at the server, so that they cannot have hidden anything.
+        self._skipped: set[int] = set()
 
-    async def send(self, key: str, manifest: Manifest, content: Body) -> None:
-        this = (self._link.id, manifest.identity)
-        sent = await self._lanes.fetch_one(MISC, f"SELECT remote_id {_ONE}", this)
-        version = {"versionId": sent[0]} if sent and sent[0] else {}
-        if manifest.action == "delete":
-            if version:
-                with suppress(NoSuchKey):
-                    await self.request("DELETE", key, version)
-            await self._lanes.fetch(MISC, f"DELETE {_ONE}", this, writes=True)
-        elif manifest.action == "amend":
-            if sent is None:
-                raise NoSuchKey(key=key)
-            if version or await self._is_newest(key, manifest.identity):
-                await self._put_tags(key, version, manifest.tags)
-        elif (sent is None or manifest.force) and await self._is_newest(key, manifest.identity):
-            remote_id = (await self._put(key, manifest, content)).get("x-amz-version-id", "null")
-            await self._lanes.fetch(
-                MISC, _REMEMBER, (*this, "" if remote_id == "null" else remote_id), writes=True
-            )
-            version = {} if remote_id == "null" else {"versionId": remote_id}
-        elif sent is None:
-            return
-        if manifest.lock is not None:
-            await plain_protection.apply_lock(self, key, version, manifest.lock)
+    async def apply(self, change: Change) -> bool:
+        transfer, key = change.transfer, change.transfer.key
+        version = change.version
+        identity = (version and version.source_id) or transfer.version_id
+        copies = await self._copies(identity)
+        if transfer.action == Transfer.Action.DELETE:
+            await self._delete(key, identity, copies)
+        elif transfer.action == Transfer.Action.AMEND:
+            if version is not None:
+                await self._amend(key, copies, change.manifest(), with_tags=True)
+        else:
+            return await self._put(change, identity, copies)
+        return True
+
+    def follow_up(self, finished: Sequence[Transfer]) -> Iterable[UUID]:
+        """A version that arrived after newer ones has hidden them, so they are sent again."""
+        hidden = []
+        for one in finished:
+            if one.action not in ("amend", "delete") and one.id not in self._skipped:
+                given = {"link": self._link.id, "version": one.version_id, "transfer": one.id}
+                hidden += [row[0] for row in statements.rows(_REORDER, **given)]
+            self._skipped.discard(one.id)
+        return hidden
 
     def entries(self, after: str) -> Iterator[Entry]:
-        pages = remotes.client(self._remote).get_paginator("list_objects_v2")
+        where = {"Bucket": self._link.target_bucket, "StartAfter": after}
         try:
-            for page in pages.paginate(Bucket=self._link.target_bucket, StartAfter=after):
-                for row in page.get("Contents", ()):
-                    yield Entry(row["Key"], "", False, row["Size"], row["ETag"].strip('"'))
-        except remotes.CLIENT_ERRORS as error:
-            raise Unavailable(str(error)) from error
+            with closing(RemoteClient(self._remote)) as client:
+                for page in client.pages("list_objects_v2", **where):
+                    for row in page.get("Contents", ()):
+                        if row["Key"] <= after:
+                            raise Unavailable("The remote does not list keys in order.")
+                        after = row["Key"]
+                        yield Entry(after, "", False, row["Size"], row["ETag"].strip('"'))
+        except CLIENT_ERRORS as error:
+            raise Unavailable(reason_of(error)) from error
+
+    async def close(self) -> None:
+        await self._http.close()
+
+    async def _copies(self, identity: UUID) -> list[str]:
+        """The server's ids of a version, oldest first. An id is empty without versioning."""
+        this = (self._link.id, identity)
+        row = await self._lanes.fetch_one(MISC, f"SELECT remote_id, former_ids {_ONE}", this)
+        return [*(row[1] or ()), row[0]] if row else []
+
+    async def _ids_of_others(self, identity: UUID | None, ids: list[str]) -> set[str]:
+        """Those of the server's ids that stand for another of our versions."""
+        rows = await self._lanes.fetch(MISC, _OF_OTHERS, (self._link.id, ids, identity))
+        return {row[0] for row in rows}
+
+    async def _put(self, change: Change, identity: UUID, copies: list[str]) -> bool:
+        transfer, key = change.transfer, change.transfer.key
+        upload = PlainUpload(self._http, change)
+        manifest = None if change.version is None else change.manifest()
+        # The copy may be from an earlier attempt, since when the tags may have changed.
+        is_stale = True
+        if not copies or transfer.action != Transfer.Action.PUT:
+            remote_id = await self._find_unanswered(upload, transfer, manifest, copies)
+            if remote_id is None:
+                if manifest is None or await self._was_deleted_there(transfer, copies):
+                    await upload.abort()
+                    self._skipped.add(transfer.id)
+                    return True
+                is_stale = bool(transfer.upload_id)
+                if (remote_id := await upload.step(manifest)) is None:
+                    return False
+            former = [one for one in copies if one not in ("", remote_id)]
+            given = (transfer.id, identity, remote_id, orjson.dumps(former).decode())
+            await self._lanes.fetch(MISC, _REMEMBER, given, writes=True)
+            copies = [remote_id]
+        elif transfer.attempted_at is None:
+            self._skipped.add(transfer.id)
+        if manifest is not None and not manifest.is_marker:
+            with_tags = is_stale and manifest.amended_at is not None
+            await self._amend(key, copies, manifest, with_tags=with_tags)
+        return True
+
+    async def _find_unanswered(
+        self, upload: PlainUpload, transfer: Transfer, manifest: Manifest | None, copies: list[str]
+    ) -> str | None:
+        """The id of the version that an earlier attempt created, if its answer was lost."""
+        if transfer.attempted_at is None:
+            return None
+        listed = await plain_versions.recent(self._http, transfer.key, transfer.attempted_at)
+        similar = [
+            one
+            for one in listed
+            if (one.is_marker, one.size) == (transfer.is_marker, transfer.size)
+            and one.id not in copies
+        ]
+        if not similar:
+            return None
+        known = await self._ids_of_others(None, [one.id for one in similar])
+        etag = await upload.expected_etag(manifest)
+        for one in similar:
+            if one.id not in known and (
+                etag in ("", one.etag)
+                or await plain_versions.has_opaque_etag(self._http, transfer.key, one)
+            ):
+                return one.id
+        return None
+
+    async def _was_deleted_there(self, transfer: Transfer, copies: list[str]) -> bool:
+        """Restoring the order must not bring back a version that the server no longer has.
+
+        A marker is always sent again: lifecycle may have removed it there while it hid nothing.
+        """
+        if transfer.action != Transfer.Action.REORDER or transfer.is_marker:
+            return False
+        if transfer.upload_id or not all(copies):
+            return False
+        return not await plain_versions.may_hold(self._http, transfer.key, copies)
+
+    async def _delete(self, key: str, identity: UUID, copies: list[str]) -> None:
+        # MinIO adds no marker on top of a marker, so two of ours can be one there.
+        shared = await self._ids_of_others(identity, [one for one in copies if one])
+        for remote_id in copies:
+            if remote_id and remote_id not in shared:
+                with suppress(NoSuchKey):
+                    await self._http.request("DELETE", key, {"versionId": remote_id})
+        await self._lanes.fetch(MISC, f"DELETE {_ONE}", (self._link.id, identity), writes=True)
+
+    async def _amend(
+        self, key: str, copies: list[str], manifest: Manifest, *, with_tags: bool
+    ) -> None:
+        if not with_tags and manifest.lock is None:
+            return
+        for remote_id in copies:
+            version = {"versionId": remote_id} if remote_id else {}
+            if not version and not await self._is_newest(key, manifest.identity):
+                continue  # the server has replaced it
+            with suppress(NoSuchKey):  # a version that was deleted there stays deleted
+                if with_tags:
+                    await self._put_tags(key, version, manifest.tags)
+                if manifest.lock is not None:
+                    await plain_protection.apply_lock(self._http, key, version, manifest.lock)
 
     async def _is_newest(self, key: str, identity: UUID) -> bool:
-        """Sending an older version would hide a newer one that is there already."""
-        given = (self._link.bucket_id, key, identity, self._link.id)
+        given = (self._link.bucket_id, key, self._link.id)
         return await self._lanes.fetch_one(MISC, _NEWEST, given) == (identity,)
-
-    async def _put(self, key: str, manifest: Manifest, content: Body) -> Mapping[str, str]:
-        if manifest.is_marker:
-            return (await self.request("DELETE", key, {}))[0]
-        headers = manifest.headers | {f"x-amz-meta-{n}": v for n, v in manifest.metadata.items()}
-        headers |= plain_protection.encryption_headers(manifest.encryption)
-        if manifest.tags:
-            headers["x-amz-tagging"] = urlencode(manifest.tags, quote_via=quote)
-        if manifest.storage_class != "STANDARD":
-            headers["x-amz-storage-class"] = manifest.storage_class
-        parts = _Parts(content)
-        if manifest.size <= PART_BYTES:
-            return await self._upload(key, {}, headers, parts, manifest.size)
-        _, created = await self.request("POST", key, {"uploads": ""}, headers)
-        upload, listed = {"uploadId": xml_value(created, "UploadId")}, ""
-        try:
-            for number, start in enumerate(range(0, manifest.size, PART_BYTES), start=1):
-                size = min(PART_BYTES, manifest.size - start)
-                answer = await self._upload(
-                    key, upload | {"partNumber": str(number)}, {}, parts, size
-                )
-                etag = escape(answer["ETag"])
-                listed += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
-            document = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>"
-            return (await self.request("POST", key, upload, body=document.encode()))[0]
-        except Exception:
-            with suppress(Refused, Unavailable):
-                await self.request("DELETE", key, upload)
-            raise
-
-    async def _upload(
-        self, key: str, query: dict[str, str], headers: dict[str, str], parts: _Parts, size: int
-    ) -> Mapping[str, str]:
-        answer, _ = await self.request(
-            "PUT",
-            key,
-            query,
-            headers | {"content-length": str(size)},
-            parts.next(size) if size else b"",
-        )
-        is_md5 = not any(name.lower().startswith("x-amz-server-side-encryption") for name in answer)
-        etag = answer.get("ETag", "").strip('"')
-        if is_md5 and len(etag) == 32 and etag != parts.md5.hexdigest():
-            raise Refused("The remote's ETag is not the MD5 of the bytes that were sent.")
-        return answer
 
     async def _put_tags(self, key: str, version: dict[str, str], tags: dict[str, str]) -> None:
         listed = "".join(
             f"<Tag><Key>{escape(k)}</Key><Value>{escape(v)}</Value></Tag>" for k, v in tags.items()
         )
         document = f"<Tagging><TagSet>{listed}</TagSet></Tagging>"
-        await self.put_document(key, version | {"tagging": ""}, document)
-
-
-class _Parts:
-    """Cuts one stream into consecutive parts. `md5` is that of the latest part."""
-
-    def __init__(self, content: Body) -> None:
-        self._content = content
-        self._rest = b""
-        self.md5 = hashlib.md5()
-
-    async def next(self, size: int) -> AsyncIterator[bytes]:
-        self.md5 = hashlib.md5()
-        while size and (buffer := self._rest or await self._content.read()):
-            piece, self._rest = buffer[:size], buffer[size:]
-            size -= len(piece)
-            self.md5.update(piece)
-            yield piece
+        await self._http.put_document(key, version | {"tagging": ""}, document)

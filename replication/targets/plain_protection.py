@@ -10,9 +10,9 @@ from core.errors import NoSuchObjectLockConfiguration
 from objects.encryption import headers as sse
 from objects.encryption.envelope import SSE_C
 from objects.locking.state import UNLOCKED, Lock, format_date, parse_date
+from replication.errors import Refused
 from replication.manifest import Encryption, ObjectLock
-from replication.targets.base import Refused
-from replication.targets.http import HttpTarget, xml_value
+from replication.targets.http import RemoteBucket, xml_value
 
 
 def encryption_headers(encryption: Encryption | None) -> dict[str, str]:
@@ -27,7 +27,7 @@ def encryption_headers(encryption: Encryption | None) -> dict[str, str]:
 
 
 async def apply_lock(
-    target: HttpTarget, key: str, version: dict[str, str], sent: ObjectLock
+    target: RemoteBucket, key: str, version: dict[str, str], sent: ObjectLock
 ) -> None:
     """Set the legal hold, and extend the retention. The replica keeps a mode that is in force."""
     if sent.lock_hold or sent.hold_changed_at:

@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from buckets.configuration.replication import MAX_RULES, ReplicationConfiguration, ReplicationRule
 from buckets.values import BucketView
 from replication import links
-from replication.models import Link, Transfer
+from replication.models import Link
 from rest.configuration import Json, Storage, part
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
@@ -125,11 +125,9 @@ class ReplicationStatusView(DataView):
 class ReplicationFailureListView(DataView):
     @extend_schema(parameters=[PageQuery], responses=page_of(FailedTransferSerializer))
     def get(self, request: Request, bucket: str) -> Response:
-        """The changes that a destination has refused. They are still being retried."""
-        failing = Transfer.objects.filter(link__in=_links(self, bucket), attempts__gt=0)
-        return paginate(
-            failing.select_related("link"), FailedTransferSerializer, self.query(PageQuery)
-        )
+        """The changes that a destination has refused or not answered. They are retried."""
+        failing = links.failures(_links(self, bucket))
+        return paginate(failing, FailedTransferSerializer, self.query(PageQuery))
 
 
 @route("buckets/<str:bucket>/replication/verify")

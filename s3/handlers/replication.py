@@ -10,8 +10,9 @@ from objects.locking.state import Lock
 from objects.store import Store
 from replication import framing, inventory, links
 from replication.backlog import ORIGIN
-from replication.manifest import DIGEST_HEADER, PROTOCOL
+from replication.manifest import DIGEST_HEADER, PROTOCOL, VERSIONS, VERSIONS_HEADER
 from replication.receive import receive
+from replication.staging import receive_piece
 from s3.request.bodies import parsed, read_document
 from s3.request.paging import number
 from s3.request.subject import bucket_of, key_of
@@ -44,6 +45,7 @@ async def get_protocol(call: Call, store: Store) -> Reply:
         200,
         [
             header(b"x-objstore-replication", str(PROTOCOL)),
+            header(VERSIONS_HEADER.encode(), VERSIONS),
             header(b"x-amz-bucket-region", store.config.s3.region),
         ],
     )
@@ -58,6 +60,9 @@ async def put_replica(call: Call, store: Store) -> Reply:
         authorization.require_for_lock(call.found, call, key_of(call), lock)
     if context := request_context.current.get():
         context.origin = ORIGIN
+    if manifest.piece is not None:
+        progress = await receive_piece(store, call.found, key_of(call), manifest, content)
+        return Reply(200, [(b"content-type", b"application/json")], msgspec.json.encode(progress))
     await receive(store, call.found, key_of(call), manifest, content)
     return Reply(200)
 

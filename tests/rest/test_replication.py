@@ -9,23 +9,18 @@ from crc32c import crc32c
 
 from core.names import new_id
 from jobs.models import FeedCursor
-from objects.models import Version
 from replication import backlog
+from replication.errors import Refused
 from replication.manifest import DIGEST_HEADER
 from replication.models import Link, Remote, Transfer
-from replication.targets.base import Refused
 from replication.targets.local import LocalTarget
-from tests.rest.replicating import DELETES, link, run
+from tests.rest.replicating import DELETES, link, run, versions
 
 
 @pytest.fixture
 def target(api):
     yield api.new_bucket("Enabled")
     Link.objects.all().delete()
-
-
-def versions(bucket):
-    return Version.objects.filter(bucket__name=bucket).order_by("key", "rank")
 
 
 def history(bucket):

@@ -7,7 +7,7 @@ from django.core.management.base import CommandError
 from django_common.commands import ACTOR, Answer, NounCommand, Options
 from jobs.progress_bar import wait_with_progress
 from replication import links
-from replication.models import Link, Transfer
+from replication.models import Link
 from replication.report_text import DIFFERS, differs, report_text
 
 
@@ -39,9 +39,7 @@ class Command(NounCommand):
         return [links.status(link) for link in _links(options)]
 
     def failures(self, options: Options) -> Answer:
-        failing = Transfer.objects.filter(link__in=_links(options), attempts__gt=0).select_related(
-            "link"
-        )
+        failing = links.failures(_links(options))
         return [
             {
                 "destination": one.link.destination,

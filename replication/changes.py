@@ -1,0 +1,121 @@
+"""A transfer as a destination gets it: the version's manifest, and ranges of its bytes."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+
+from buckets.configuration.access import ENFORCED
+from buckets.configuration.acl import BUCKET_OWNER, Acl
+from buckets.configuration.replication import ReplicationConfiguration
+from buckets.values import BucketView
+from core.errors import DeadlineExceeded, NoSuchVersion
+from core.ranges import ByteRange
+from objects.metadata import wire
+from objects.metadata.found import Question
+from objects.models import Version
+from objects.services.read import Reading, open_stored, open_version
+from objects.store import Store
+from replication import protection
+from replication.errors import Refused
+from replication.manifest import Checksum, Manifest
+from replication.models import Transfer
+
+# For each piece that is read here. The version may be on a remote tier, or need a KMS.
+READ_S = 120.0
+_COPIED = (
+    "last_modified",
+    "is_marker",
+    "is_null",
+    "size",
+    "etag",
+    "parts",
+    "headers",
+    "metadata",
+    "tags",
+    "amended_at",
+)
+
+
+@dataclass
+class Change:
+    """`version` is None for a delete, and for a version that was deleted before it was sent."""
+
+    store: Store
+    bucket: BucketView
+    destination: str
+    transfer: Transfer
+    version: Version | None
+
+    def manifest(self) -> Manifest:
+        """The put of the version as it is now. `Refused` if it must not leave the bucket."""
+        version, configuration = self.version, self.bucket.configuration
+        assert version is not None
+        acl, has_acls = Acl.loads(version.acl), configuration.ownership != ENFORCED
+        if (
+            has_acls
+            and version.owner_id
+            and not acl.find((BUCKET_OWNER, self.bucket.canonical_id), "READ")
+        ):
+            raise Refused(
+                "Another tenant owns the object, and the bucket's tenant may not read it."
+            )
+        # A grant that has no effect here must not publish the replica.
+        is_inert = not has_acls or (
+            acl.is_public and configuration.public_access.ignore_public_acls
+        )
+        rules = configuration.get(ReplicationConfiguration)
+        rule = rules.closest(self.destination, version.key, version.tags) if rules else None
+        return Manifest(
+            action="put",
+            identity=version.source_id or version.id,
+            force=self.transfer.action == Transfer.Action.REPAIR,
+            ordinal=version.ordinal or 0,
+            checksums=Checksum(**version.checksums) if version.checksums else None,
+            acl=None if is_inert else version.acl,
+            encryption=protection.encryption_to_send(version, rule),
+            lock=protection.lock_to_send(version),
+            storage_class=(rule.storage_class if rule else None) or "STANDARD",
+            **{name: getattr(version, name) for name in _COPIED},
+        )
+
+    def content(self, manifest: Manifest, start: int, stop: int) -> Content:
+        """A range of the bytes that travel: plaintext, or for SSE-C the stored chunks."""
+        return Content(self, start, stop, protection.customer_envelope(manifest) is not None)
+
+
+class Content:
+    """A body that must be closed. It raises `NoSuchVersion` if the version has been deleted."""
+
+    def __init__(self, change: Change, start: int, stop: int, is_opaque: bool) -> None:
+        self.length: int | None = stop - start
+        self.trailer: dict[str, str] = {}
+        self._change, self._start, self._stop = change, start, stop
+        self._open_range = open_stored if is_opaque else open_version
+        self._reading: Reading | None = None
+
+    async def read(self) -> bytes:
+        if not self.length:
+            return b""
+        try:
+            async with asyncio.timeout(READ_S):
+                if self._reading is None:
+                    self._reading = await self._open()
+                return bytes(await self._reading.next())
+        except TimeoutError:
+            raise DeadlineExceeded("The version could not be read in time.") from None
+
+    async def aclose(self) -> None:
+        if self._reading is not None:
+            await self._reading.close()
+
+    async def _open(self) -> Reading:
+        store, version = self._change.store, self._change.version
+        assert version is not None
+        wire_id = wire.NULL if version.is_null else version.id.hex
+        found = await store.look(
+            Question(None, self._change.bucket.name, version.key, wire_id, True)
+        )
+        if found.version is None or found.version.id != version.id:
+            raise NoSuchVersion(key=version.key, version_id=wire_id)
+        return await self._open_range(store, found.version, ByteRange(self._start, self._stop))

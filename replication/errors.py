@@ -1,0 +1,19 @@
+"""How a call to a destination fails."""
+
+
+class Unavailable(Exception):
+    """The destination did not answer, or is overloaded. One object alone may be the cause."""
+
+
+class Down(Unavailable):
+    """The destination accepts nothing at the moment, whatever the object."""
+
+
+class Refused(Exception):
+    """The destination refused this change."""
+
+
+def reason_of(error: Exception) -> str:
+    """The error as a report shows it, and as PostgreSQL can store it."""
+    text = str(error) or type(error).__name__
+    return text.replace("\0", "").encode(errors="replace").decode()[:1000]

@@ -1,0 +1,222 @@
+"""Copying the versions that an import has listed: keys in parallel, and large ones in pieces."""
+
+from __future__ import annotations
+
+import json
+import logging
+import time
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
+from uuid import UUID
+
+import msgspec
+from botocore.exceptions import ClientError
+from django.db.models import Exists, OuterRef
+from django.db.models.functions import Now
+
+from buckets.models import Bucket
+from buckets.values import BucketView
+from core.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreError
+from core.observability import metrics
+from jobs.step import NotYet
+from objects import blocking
+from objects.store import Store
+from replication.errors import reason_of
+from replication.importing.versions import Copy, RemoteVersion
+from replication.inventory import Entry, Report
+from replication.models import SIZE_CLASSES, Import, ImportItem
+from replication.pump import LARGE_BEGUN, POLL_S, Pump
+from replication.remote_client import CLIENT_ERRORS, RemoteClient
+
+log = logging.getLogger(__name__)
+
+# A version is reported as failed after so many attempts in a row, while the source answers.
+ATTEMPTS = 4
+OUTAGE_WAIT_S = 10.0
+# Together they stay below the threads that `core.io.deadline` has for a remote.
+_SLOTS = {"small": 8, "medium": 3, "large": 3}
+_BUSY_STATUSES = (429, 502, 503, 504, 507)
+_REST_S = 0.2
+
+
+def backoff_s(attempts: int) -> float:
+    """The wait after so many failed attempts."""
+    return float(2**attempts)
+
+
+def is_temporary(error: Exception) -> bool:
+    """Whether another attempt may help. A source's 500 may be one broken object, or pass."""
+    if isinstance(error, ClientError):
+        return error.response["ResponseMetadata"]["HTTPStatusCode"] in (500, *_BUSY_STATUSES)
+    if isinstance(error, StoreError):
+        return error.status in _BUSY_STATUSES
+    return isinstance(error, CLIENT_ERRORS)
+
+
+async def source_answers(store: Store, client: RemoteClient, bucket: str | None = None) -> bool:
+    """Whether the source is up, so that a failure is the fault of one object or bucket."""
+    try:
+        if bucket is None:
+            await client.acall("list_buckets")
+        else:
+            await client.acall("list_objects_v2", Bucket=bucket, MaxKeys=1)
+    except CLIENT_ERRORS as error:
+        return not is_temporary(error)
+    return True
+
+
+@dataclass
+class _Result:
+    """One step of an item. With `is_done` and an error, it has failed for good."""
+
+    item: ImportItem
+    bucket: BucketView
+    version: RemoteVersion
+    is_done: bool = False
+    error: Exception | None = None
+    counts: bool = True
+
+
+class Copier:
+    """Works through the items of a run. A failing one holds back only the later ones of its key."""
+
+    def __init__(self, run: Import, client: RemoteClient, report: Report) -> None:
+        self._run, self._client, self._report = run, client, report
+        self._pump: Pump[int] = Pump(_SLOTS)
+        self._results: deque[_Result] = deque()
+        self._outage = ""
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._pump.busy)
+
+    def queue(
+        self, bucket: BucketView, keys: Sequence[tuple[str, list[RemoteVersion], list[Entry]]]
+    ) -> None:
+        """Add an item for each listed version that is missing here, or whose tags may differ."""
+        items = []
+        for key, theirs, ours in keys:
+            tags = {one.identity: json.loads(one.tags) for one in ours}
+            for version in theirs:
+                known_tags = tags.get(str(version.identity(bucket)))
+                if "\0" in key + version.version_id + version.etag:
+                    self._fail(bucket, version, "A key cannot contain a NUL character here.")
+                elif known_tags is None or not version.is_marker:
+                    item = ImportItem(run=self._run, bucket_id=bucket.id, key=key)
+                    item.version, item.known_tags = msgspec.to_builtins(version), known_tags
+                    item.size = max(0, version.size) if known_tags is None else 0
+                    items.append(item)
+        ImportItem.objects.bulk_create(items, batch_size=1000)
+
+    def start(self) -> bool:
+        """Fill the lanes. Returns whether there is room for more small items than are queued."""
+        pump, wants_more = self._pump, False
+        if pump.is_turn_over and not pump.busy:
+            pump.begin_turn()
+        items = self._run.items
+        earlier = items.filter(
+            bucket_id=OuterRef("bucket_id"), key=OuterRef("key"), id__lt=OuterRef("id")
+        )
+        due = items.exclude(retry_at__gt=Now()).filter(~Exists(earlier)).order_by("id")
+        for lane, sizes in SIZE_CLASSES.items():
+            if not (room := pump.room(lane)):
+                continue
+            count = LARGE_BEGUN if lane == "large" else room
+            rows = list(due.filter(sizes).exclude(id__in=pump.busy)[:count])
+            rows.sort(key=lambda one: one.retry_at.timestamp() if one.retry_at else 0.0)
+            wants_more |= lane == "small" and len(rows) < room
+            buckets = self._buckets({one.bucket_id for one in rows})
+            pump.start(
+                lane,
+                {
+                    one.id: partial(self._copy, blocking.store(), buckets[one.bucket_id], one)
+                    for one in rows[:room]
+                    if one.bucket_id in buckets
+                },
+            )
+        return wants_more
+
+    def wait(self, *, is_hurried: bool) -> None:
+        """Collect the tasks that have ended, after waiting for some unless there is other work."""
+        self._pump.wait(0 if is_hurried else POLL_S)
+
+    def suspend(self, error: Exception) -> None:
+        """Start nothing for a while, because the source or this store is down."""
+        self._outage = reason_of(error)
+        self._pump.pause(OUTAGE_WAIT_S)
+
+    def rest(self) -> None:
+        """Nothing is in flight. Wait for the next retry, or give up the thread in an outage."""
+        if self._pump.is_paused:
+            raise NotYet(self._outage, after_s=OUTAGE_WAIT_S)
+        time.sleep(_REST_S)
+
+    def record(self) -> None:
+        """Update the items, the report and the run's counters. The caller saves the run."""
+        results = [self._results.popleft() for _ in range(len(self._results))]
+        self._run.items.filter(id__in=[one.item.id for one in results if one.is_done]).delete()
+        for result in results:
+            item, error = result.item, result.error
+            if not result.is_done:
+                attempts = item.attempts + result.counts if error else 0
+                wait_s = backoff_s(attempts) if result.counts else OUTAGE_WAIT_S
+                ImportItem.objects.filter(id=item.id).update(
+                    attempts=attempts,
+                    retry_at=Now() + timedelta(seconds=wait_s if error else 0),
+                    last_error=reason_of(error) if error else "",
+                )
+            elif isinstance(error, PreconditionFailed):
+                self._fail(result.bucket, result.version, "A newer object has this key here.")
+            elif error is not None:
+                self._fail(result.bucket, result.version, reason_of(error))
+            elif item.known_tags is None:
+                self._run.copied_versions += 1
+                self._run.copied_bytes += result.version.size
+                metrics.imported_bytes.add(by=result.version.size)
+
+    def close(self) -> None:
+        self._pump.close()
+
+    def _buckets(self, ids: set[UUID]) -> dict[UUID, BucketView]:
+        """The items of a bucket that has been deleted are dropped; the comparison names them."""
+        found = {row.id: BucketView.of(row) for row in Bucket.objects.filter(id__in=ids)}
+        if gone := ids - found.keys():
+            self._run.items.filter(bucket_id__in=gone).delete()
+        return found
+
+    async def _copy(self, store: Store, bucket: BucketView, item: ImportItem) -> None:
+        result = _Result(item, bucket, msgspec.convert(item.version, RemoteVersion))
+        copy = Copy(store, self._client, bucket, result.version)
+        try:
+            result.is_done = await copy.step(item.known_tags)
+        except Exception as error:
+            if not isinstance(error, (StoreError, *CLIENT_ERRORS)):
+                log.exception("Import failed", extra={"bucket": bucket.name, "key": item.key})
+            result.error, result.counts = error, not await self._is_outage(store, bucket, error)
+            may_pass = is_temporary(error) or isinstance(error, IncompleteBody | NoSuchUpload)
+            result.is_done = result.counts and (not may_pass or item.attempts + 1 >= ATTEMPTS)
+            # What may pass keeps its pieces for the next import, until they are swept.
+            if result.is_done and not may_pass:
+                with suppress(StoreError, ValueError):
+                    await copy.abandon()
+        self._results.append(result)
+
+    async def _is_outage(self, store: Store, bucket: BucketView, error: Exception) -> bool:
+        if not is_temporary(error):
+            return False
+        if isinstance(error, StoreError):
+            if error.code.startswith("KMS."):  # only the objects that need this key have to wait
+                return False
+        elif await source_answers(store, self._client, bucket.name):
+            return False
+        self.suspend(error)
+        return True
+
+    def _fail(self, bucket: BucketView, version: RemoteVersion, reason: str) -> None:
+        self._report.add(
+            "failed", bucket=bucket.name, key=version.key, version=version.version_id, detail=reason
+        )

@@ -1,0 +1,85 @@
+"""Which transfers of a link may go now. A failing one holds back only changes of its own key."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from itertools import groupby, takewhile
+from operator import attrgetter
+
+from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models.functions import Now
+
+from django_common import statements
+from replication.backlog import FAILED_AFTER
+from replication.models import SIZE_CLASSES, Link, Transfer
+from replication.pump import size_class
+
+_ROWS_AT_ONCE = 1024
+
+# A transfer `t` takes the retry time of an earlier transfer `w` of its key that it must not
+# overtake. It overtakes only what has failed, and then only if that cannot make a deleted or
+# replaced version current at the destination:
+# - A marker without its version could be expired there before the version arrives.
+# - At a plain server, whatever arrives last is current.
+# - Deleting a version or a marker uncovers the one below it.
+_HOLD = f"""
+    WITH held AS (
+        SELECT t.id, w.retry_at FROM replication_transfer t, LATERAL (
+            SELECT w.retry_at FROM replication_transfer w
+             WHERE w.link_id = t.link_id AND w.key = t.key AND w.id < t.id AND w.retry_at > now()
+               AND (w.last_error <> '' AND w.attempts < {FAILED_AFTER}
+                    OR w.version_id = t.version_id
+                    OR CASE WHEN 'amend' IN (t.action, w.action) THEN false
+                            WHEN t.action = 'delete'
+                            THEN t.is_marker OR w.is_marker AND w.action <> 'delete'
+                            ELSE w.action <> 'delete' AND (t.is_marker OR %(is_plain)s) END)
+             LIMIT 1) w
+         WHERE t.link_id = %(link)s AND t.key = ANY (%(keys)s) AND (t.retry_at > now()) IS NOT TRUE
+    )
+    UPDATE replication_transfer t SET retry_at = held.retry_at FROM held WHERE t.id = held.id
+"""
+_DUE_OF_KEYS = """
+    SELECT t.* FROM unnest(%s::text[]) WITH ORDINALITY AS k (key, place), LATERAL (
+        SELECT * FROM replication_transfer
+         WHERE link_id = %s AND key = k.key AND (retry_at > now()) IS NOT TRUE
+         ORDER BY id LIMIT %s) t
+     ORDER BY k.place, t.id
+"""
+
+
+def due(link: Link) -> QuerySet[Transfer]:
+    """The transfers that are not waiting for a retry, their own or that of an earlier change."""
+    return link.transfer_set.exclude(retry_at__gt=Now())
+
+
+def next_keys(
+    link: Link, lane: str, busy: Collection[str], count: int, *, is_new: bool
+) -> list[str]:
+    """The first keys whose next transfer belongs to a lane, starting with the longest idle.
+
+    `is_new` leaves out the transfers that have failed before.
+    """
+    earlier = due(link).filter(key=OuterRef("key"), id__lt=OuterRef("id"))
+    first = due(link).filter(SIZE_CLASSES[lane], ~Exists(earlier)).exclude(key__in=busy)
+    if is_new:
+        first = first.filter(last_error="")
+    rows = list(first.order_by("id").values_list("key", "retry_at")[:count])
+    if lane == "large":
+        rows.sort(key=lambda row: row[1].timestamp() if row[1] else 0.0)
+    return [key for key, _ in rows]
+
+
+def runs(link: Link, lane: str, keys: Sequence[str], *, is_plain: bool) -> list[list[Transfer]]:
+    """For each key, the transfers to send now, in order. The caller has locked the keys."""
+    failing = link.transfer_set.filter(key__in=keys, retry_at__gt=Now())
+    if waiting := list(failing.values_list("key", flat=True).distinct()):
+        # What is held back holds back others in turn.
+        while statements.changed(_HOLD, link=link.id, keys=waiting, is_plain=is_plain):
+            pass
+    each = max(4, _ROWS_AT_ONCE // len(keys)) if lane == "small" else 1
+    rows = Transfer.objects.raw(_DUE_OF_KEYS, [list(keys), link.id, each])
+    found = (
+        list(takewhile(lambda one: size_class(one.size) == lane, of_key))
+        for _, of_key in groupby(rows, attrgetter("key"))
+    )
+    return [run for run in found if run]

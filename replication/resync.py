@@ -1,0 +1,66 @@
+"""A pass over a bucket's versions that brings their backlog up to date. It calls no destination."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django.db import transaction
+
+from django_common import statements
+from replication import backlog
+from replication.models import Link, Resync, Tombstone
+
+PAGE = 200
+# With this rank, a page starts after all versions of its key.
+AFTER_KEY = -(2**63)
+
+# A key's oldest version comes first, because that is the order in which they must be sent.
+_NEXT_KEYS = """
+    SELECT DISTINCT key FROM (
+        SELECT key FROM version WHERE bucket_id = %s AND key > %s ORDER BY key LIMIT %s) page
+    ORDER BY key
+"""
+_VERSIONS = """
+    SELECT id, key, rank FROM version WHERE bucket_id = %s AND key = ANY (%s) AND rank < %s
+     ORDER BY key, rank DESC LIMIT %s
+"""
+_LOCK_BUCKET = "SELECT pg_advisory_xact_lock_shared(high, low) FROM lock_bucket(%s)"
+_RESYNC = "SELECT resync_version(id, %s::uuid[]) FROM unnest(%s::uuid[]) id"
+
+
+@transaction.atomic
+def step(request: Resync, key: str, rank: int) -> tuple[str, int] | None:
+    """Resync the versions after a position. Returns the next position, or None at the end."""
+    bucket_id = request.bucket_id
+    rows = statements.rows(_VERSIONS, bucket_id, [key], rank, PAGE)
+    if not rows:
+        keys = [row[0] for row in statements.rows(_NEXT_KEYS, bucket_id, key, PAGE)]
+        rows = statements.rows(_VERSIONS, bucket_id, keys, 0, PAGE)
+    if not rows:
+        return None
+    ids = [row[0] for row in rows]
+    backlog.lock_keys(ids)
+    statements.rows(_LOCK_BUCKET, bucket_id)  # the rules and links stay as they are
+    backfill = [
+        link.id
+        for link in Link.objects.filter(bucket_id=bucket_id).defer("report")
+        if link.destination in request.backfill or not link.is_tracked
+    ]
+    statements.rows(_RESYNC, backfill, ids)
+    return rows[-1][1], rows[-1][2]
+
+
+@transaction.atomic
+def finish(request: Resync) -> bool:
+    """End the pass. False if another was requested meanwhile."""
+    backlog.lock()
+    if not Resync.objects.filter(bucket_id=request.bucket_id, token=request.token).delete()[0]:
+        return False
+    Link.objects.filter(bucket_id=request.bucket_id, is_tracked=False).update(is_tracked=True)
+    return True
+
+
+def purge_tombstones(bucket_id: UUID) -> int:
+    """Delete some tombstones of a deleted bucket, and return how many."""
+    some = Tombstone.objects.filter(bucket_id=bucket_id).values("id")[:1000]
+    return Tombstone.objects.filter(id__in=some).delete()[0]

@@ -1,0 +1,211 @@
+-- The backlog is written by triggers on `version`, in the transaction of the change. The rules that apply are
+-- therefore those of that moment, since an edit waits for the bucket's lock, and the journal has both or neither.
+
+-- For each link, the enabled rule of the highest priority that matches, as ReplicationConfiguration.matching
+-- finds it. With NULL tags, the rules' tags are ignored.
+CREATE OR REPLACE FUNCTION matching_links(the_bucket uuid, the_key text, the_tags jsonb)
+RETURNS TABLE (link_id uuid, is_tracked boolean, rule jsonb) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT DISTINCT ON (l.id) l.id, l.is_tracked, r.one
+    FROM bucket_document d,
+         jsonb_array_elements(d.body::jsonb -> 'rules') WITH ORDINALITY AS r (one, place),
+         LATERAL (SELECT * FROM replication_link k
+                  WHERE k.bucket_id = the_bucket AND k.destination = r.one ->> 'destination' OFFSET 0) l
+    WHERE d.bucket_id = the_bucket AND d.kind = 'replication' AND (r.one ->> 'enabled')::boolean
+      AND starts_with(the_key, coalesce(r.one ->> 'prefix', ''))
+      AND (the_tags IS NULL OR the_tags @> (r.one -> 'tags'))
+    ORDER BY l.id, coalesce((r.one ->> 'priority')::bigint, 0) DESC, r.place;
+END
+$$;
+
+-- The same, without the links whose rule leaves this version out.
+CREATE OR REPLACE FUNCTION wanted_links(v version, the_tags jsonb)
+RETURNS TABLE (link_id uuid, is_tracked boolean, rule jsonb) LANGUAGE sql STABLE AS $$
+    SELECT * FROM matching_links(v.bucket_id, v.key, the_tags) m
+    WHERE NOT v.is_marker OR (m.rule ->> 'delete_markers')::boolean AND v.headers <> lifecycle_marker_headers()
+$$;
+
+-- Whether the selection is new.
+CREATE OR REPLACE FUNCTION select_version(the_link uuid, the_version uuid) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO replication_selection (link_id, version_id) VALUES (the_link, the_version) ON CONFLICT DO NOTHING;
+    RETURN FOUND;
+END
+$$;
+
+-- `may_be_there` lets the sender ask before it sends the bytes. A plain server cannot tell by identity.
+CREATE OR REPLACE FUNCTION queue_transfer(the_link uuid, the_action text, v version, may_be_there boolean)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO replication_transfer (link_id, action, key, version_id, size, is_marker, attempts, last_error,
+                                      attempted_at)
+    VALUES (the_link, the_action, v.key,
+            CASE WHEN the_action = 'delete' THEN coalesce(v.source_id, v.id) ELSE v.id END,
+            CASE WHEN the_action IN ('amend', 'delete') THEN 0 ELSE v.size END, v.is_marker, 0, '',
+            CASE WHEN may_be_there AND NOT is_plain_link(the_link) THEN now() END);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION is_plain_link(the_link uuid) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (SELECT FROM replication_link l JOIN remote r ON r.id = l.remote_id
+                   WHERE l.id = the_link AND NOT r.is_objstore)
+$$;
+
+-- Infer the selections of a version that an earlier release handled, which recorded only one status for all links.
+CREATE OR REPLACE FUNCTION adopt_version(v version) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    queued uuid[];
+    links uuid[];
+    the_link uuid;
+BEGIN
+    IF v.replication = 'REPLICA' OR EXISTS (SELECT FROM replication_selection WHERE version_id = v.id)
+       OR NOT EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND NOT is_tracked) THEN
+        RETURN;
+    END IF;
+    queued := ARRAY(SELECT link_id FROM replication_transfer WHERE version_id = v.id AND action <> 'delete');
+    links := queued || ARRAY(SELECT link_id FROM wanted_links(v, v.tags) WHERE NOT is_tracked);
+    IF v.replication IS NULL THEN
+        -- A marker that the rule would have sent if a user had made it. Ids begin with their time.
+        IF v.is_marker AND v.id > ANY (links)
+           AND EXISTS (SELECT FROM bucket_document WHERE bucket_id = v.bucket_id AND kind = 'lifecycle') THEN
+            UPDATE version SET headers = lifecycle_marker_headers() WHERE id = v.id;
+            PERFORM revise_version(v, jsonb_build_object('headers', lifecycle_marker_headers()));
+        END IF;
+        RETURN;
+    END IF;
+    IF links = '{}' THEN  -- its tags have changed since it was written
+        links := ARRAY(SELECT link_id FROM wanted_links(v, NULL) WHERE NOT is_tracked);
+    END IF;
+    FOREACH the_link IN ARRAY links LOOP
+        IF the_link = ANY (queued) OR NOT is_plain_link(the_link) OR EXISTS (
+            SELECT FROM replication_plain_replica
+            WHERE link_id = the_link AND identity = coalesce(v.source_id, v.id)
+        ) THEN
+            IF select_version(the_link, v.id) AND queued = '{}' AND v.replication <> 'COMPLETED' THEN
+                PERFORM queue_transfer(the_link, 'put', v, true);
+            END IF;
+        ELSIF (v.id > the_link OR v.replication <> 'COMPLETED') AND select_version(the_link, v.id) THEN
+            PERFORM queue_transfer(the_link, 'put', v, false);  -- whatever its status says, it was never sent
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- The trigger of a new version that a rule matches.
+CREATE OR REPLACE FUNCTION replicate_put() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+    the_link uuid;
+BEGIN
+    FOR the_link IN SELECT link_id FROM wanted_links(NEW, NEW.tags) LOOP
+        PERFORM select_version(the_link, NEW.id);
+        PERFORM queue_transfer(the_link, 'put', NEW, false);
+    END LOOP;
+    RETURN NULL;
+END
+$$;
+
+-- The trigger of changed tags, ACL or lock. They go wherever the version went, whatever the rules say by now.
+CREATE OR REPLACE FUNCTION replicate_amend() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF NEW.replication = 'REPLICA' THEN
+        -- Its source may be any destination whose rule matches it, or once did.
+        PERFORM select_version(link_id, NEW.id) FROM (
+            SELECT link_id FROM wanted_links(OLD, OLD.tags)
+            UNION SELECT link_id FROM wanted_links(NEW, NEW.tags)) links;
+    ELSE
+        PERFORM adopt_version(OLD);
+    END IF;
+    IF current_origin() <> 'replication' THEN
+        PERFORM queue_transfer(s.link_id, 'amend', NEW, false) FROM replication_selection s
+        WHERE s.version_id = NEW.id AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0);
+    END IF;
+    RETURN NULL;
+END
+$$;
+
+-- The trigger of a deleted version that has a replication status.
+CREATE OR REPLACE FUNCTION replicate_delete() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+    identity uuid := coalesce(OLD.source_id, OLD.id);
+    is_expired boolean := current_operation() = 'lifecycle';
+    waiting record;
+BEGIN
+    IF is_expired AND OLD.is_marker AND OLD.is_latest THEN
+        PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, jsonb_build_object(
+            'id', identity, 'last_modified', OLD.last_modified, 'ordinal', coalesce(OLD.ordinal, 0)));
+    ELSIF OLD.replication = 'REPLICA' THEN
+        PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, NULL);
+    END IF;
+    DELETE FROM replication_selection WHERE version_id = OLD.id;
+    -- What waited for this version can go now.
+    FOR waiting IN SELECT link_id FROM replication_transfer WHERE version_id = OLD.id AND retry_at IS NOT NULL LOOP
+        UPDATE replication_transfer SET retry_at = NULL
+        WHERE link_id = waiting.link_id AND key = OLD.key AND retry_at IS NOT NULL;
+    END LOOP;
+    -- Each side applies its own lifecycle rules, and nothing that replication does is passed on.
+    IF NOT is_expired AND current_origin() <> 'replication' THEN
+        PERFORM queue_transfer(link_id, 'delete', OLD, false) FROM matching_links(OLD.bucket_id, OLD.key, '{}')
+        WHERE (rule ->> 'version_deletes')::boolean;
+    END IF;
+    RETURN NULL;
+END
+$$;
+
+-- Derive a version's status from its transfers and selections. The caller holds the key's lock.
+CREATE OR REPLACE FUNCTION settle_replication(the_version uuid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    v version;
+    status text;
+BEGIN
+    SELECT * INTO v FROM version WHERE id = the_version;
+    IF NOT FOUND OR v.replication = 'REPLICA' THEN
+        RETURN;
+    END IF;
+    SELECT CASE WHEN max(attempts) >= 3 THEN 'FAILED' WHEN count(*) > 0 THEN 'PENDING' END INTO status
+    FROM replication_transfer WHERE version_id = v.id AND action <> 'delete';
+    IF status IS NULL AND (v.replication = 'COMPLETED' OR EXISTS (
+        SELECT FROM replication_selection s WHERE s.version_id = v.id
+           AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0))) THEN
+        status := 'COMPLETED';
+    END IF;
+    IF status IS DISTINCT FROM v.replication THEN
+        PERFORM revise_version(v, jsonb_build_object('replication', status));
+    END IF;
+END
+$$;
+
+-- Bring one version's backlog up to date. `backfill` names the links that are to get existing objects. Nothing
+-- that has arrived is sent again, since it may have been deleted there. The caller holds the key's lock.
+CREATE OR REPLACE FUNCTION resync_version(the_version uuid, backfill uuid[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    v version;
+    the_link uuid;
+BEGIN
+    SELECT * INTO v FROM version WHERE id = the_version;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    DELETE FROM replication_selection s
+    WHERE s.version_id = v.id AND NOT EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0);
+    IF NOT FOUND THEN
+        IF v.replication IN ('PENDING', 'FAILED')
+           AND NOT EXISTS (SELECT FROM replication_transfer WHERE version_id = v.id AND action <> 'delete') THEN
+            -- Its transfer is lost, as after a rebuild by an earlier release.
+            PERFORM queue_transfer(link_id, 'put', v, true) FROM replication_selection WHERE version_id = v.id;
+        END IF;
+        PERFORM adopt_version(v);
+    END IF;
+    IF v.replication IS DISTINCT FROM 'REPLICA' AND backfill <> '{}' THEN
+        SELECT * INTO v FROM version WHERE id = the_version;
+        FOR the_link IN SELECT link_id FROM wanted_links(v, v.tags)
+                        WHERE link_id = ANY (backfill) AND (rule ->> 'existing_objects')::boolean LOOP
+            IF select_version(the_link, v.id) THEN
+                PERFORM queue_transfer(the_link, 'put', v, true);
+            END IF;
+        END LOOP;
+    END IF;
+    PERFORM settle_replication(v.id);
+END
+$$;

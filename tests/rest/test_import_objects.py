@@ -1,0 +1,243 @@
+"""Importing from real MinIO through a front: failing objects, outages, large objects, and order."""
+
+import random
+import threading
+
+import pytest
+
+from core.names import random_hex
+from jobs.step import NotYet
+from objects.models import Upload
+from replication import remote_client
+from replication.importing import copying
+from replication.importing import run as importing
+from replication.models import ImportItem
+from tests.rest.boto import read
+from tests.rest.replicating import minio_behind_front, run_until, shrink_pieces, versions
+from tests.support.front import dripping, endless, error
+from tests.support.regions import create_versioned
+from workers.imports import imports
+
+pytestmark = pytest.mark.cluster
+
+PIECE = 128 << 10
+LARGE = random.Random(0).randbytes(3 * PIECE + 1000)
+
+
+@pytest.fixture(scope="module")
+def far(site):
+    with minio_behind_front() as parts:
+        yield parts
+
+
+class Source:
+    def __init__(self, api, far):
+        self.minio, self.front, self._remote = far
+        self._tenant, self.bucket = api.tenant.name, f"import-{random_hex(12)}"
+        create_versioned(self.bucket, self.minio)
+
+    def put(self, key, body=b"body", bucket=None):
+        self.minio.put_object(Bucket=bucket or self.bucket, Key=key, Body=body)
+
+    def start(self, *others):
+        self.run, _ = importing.start(self._remote, [self.bucket, *others], self._tenant, "test")
+        return str(self.run.id)
+
+    def finish(self):
+        """The findings of the import."""
+        ImportItem.objects.update(retry_at=None)
+        list(imports(str(self.run.id), None, None))
+        self.run.refresh_from_db()
+        assert self.run.finished
+        assert not self.run.items.exists()
+        return [(one["problem"], one.get("key")) for one in self.run.report["findings"]]
+
+    def keys(self, bucket=None):
+        return [one.key for one in versions(bucket or self.bucket)]
+
+    def ranges(self):
+        found = (call.headers.get("range") for call in self.front.calls)
+        return [int(one[6:].partition("-")[0]) // PIECE for one in found if one]
+
+    def staged(self):
+        return Upload.objects.filter(bucket__name=self.bucket, state="open")
+
+    def run_to_piece(self, number):
+        has_piece = self.staged().filter(sent_parts__number=number).exists
+        run_until(imports, self.start(), has_piece)
+
+
+@pytest.fixture
+def source(api, far, monkeypatch):
+    shrink_pieces(monkeypatch, PIECE)
+    monkeypatch.setattr(copying, "backoff_s", lambda _: 0)
+    monkeypatch.setattr(copying, "ATTEMPTS", 2)
+    far[1].behave()
+    far[1].calls.clear()
+    return Source(api, far)
+
+
+def is_get(call, key):
+    return call.key == key and "tagging" not in call.query
+
+
+FAULTS = {
+    "unavailable": lambda front, call: error(503, "SlowDownRead"),
+    "denied": lambda front, call: error(403, "AccessDenied"),
+    "hung up": lambda front, call: None,
+    "cut": lambda front, call: (*front.forward(call)[:2], b"bo"),
+    "damaged": lambda front, call: (*front.forward(call)[:2], b"bodY"),
+    "endless": lambda front, call: endless(front),
+}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_an_unreadable_object_is_named_and_stops_no_other(source, fault):
+    for key in ("a", "bad", "c"):
+        source.put(key)
+    source.front.misbehave(
+        lambda call: is_get(call, "bad"), lambda call: FAULTS[fault](source.front, call)
+    )
+    source.start()
+    assert source.finish() == [("failed", "bad"), ("missing", "bad")]
+    assert source.keys() == ["a", "c"]
+
+
+def test_a_dripping_body_meets_its_deadline(source, monkeypatch):
+    read_piece = remote_client.RemoteClient.read
+
+    async def impatient(self, stream):
+        with monkeypatch.context() as patch:
+            patch.setattr(remote_client, "ANSWER_S", 0.3)
+            return await read_piece(self, stream)
+
+    monkeypatch.setattr(remote_client.RemoteClient, "read", impatient)
+    source.put("bad")
+    source.front.misbehave(lambda call: is_get(call, "bad"), lambda _: dripping(source.front))
+    source.start()
+    source.finish()
+    assert "did not answer" in source.run.report["findings"][0]["detail"]
+
+
+def test_an_outage_of_the_source_fails_no_object(source):
+    source.put("a")
+    subject = source.start()
+
+    def go_down(call):
+        source.front.answer = lambda _: error(503)
+        return error(503)
+
+    source.front.misbehave(lambda call: call.key, go_down)
+    with pytest.raises(NotYet, match="on purpose"):
+        list(imports(subject, None, None))
+    assert ImportItem.objects.get(run=source.run).attempts == 0
+    source.front.behave()
+    assert (source.finish(), source.keys()) == ([], ["a"])
+
+
+@pytest.mark.parametrize("fault", ["unavailable", "circular"])
+def test_a_bucket_that_cannot_be_listed_stops_no_other(source, fault):
+    second = f"{source.bucket}-2"
+    source.minio.create_bucket(Bucket=second)
+    source.put("a", bucket=second)
+    source.start(second)
+    circle = b"<R><IsTruncated>true</IsTruncated><NextKeyMarker>a</NextKeyMarker></R>"
+    source.front.misbehave(
+        lambda call: "versions" in call.query,
+        lambda _: error(503) if fault == "unavailable" else (200, {}, circle),
+    )
+    assert (source.finish(), source.keys(second)) == ([("bucket", None)], ["a"])
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_large_object_resumes(s3, source, is_encrypted):
+    if is_encrypted:
+        s3.create_bucket(Bucket=source.bucket)
+        default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+        s3.put_bucket_encryption(
+            Bucket=source.bucket, ServerSideEncryptionConfiguration={"Rules": [default]}
+        )
+    source.put("k", LARGE)
+    source.run_to_piece(2)
+    assert source.finish() == []
+    assert (source.ranges(), read(s3, source.bucket, "k")) == ([0, 1, 2, 3], LARGE)
+    assert bool(versions(source.bucket).get().encryption) == is_encrypted
+    assert (source.run.copied_bytes, source.staged().count()) == (len(LARGE), 0)
+
+
+def test_a_large_object_replaces_an_earlier_import_in_a_bucket_without_versions(s3, source):
+    source.bucket += "-flat"
+    source.minio.create_bucket(Bucket=source.bucket)
+    for body in (b"small", LARGE):
+        source.put("k", body)
+        source.start()
+        assert (source.finish(), read(s3, source.bucket, "k")) == ([], body)
+
+
+def test_a_large_object_is_checked_against_its_etag(source):
+    source.put("k", LARGE)
+    source.front.misbehave(
+        lambda call: call.headers.get("range", "").startswith(f"bytes={PIECE}-"),
+        lambda call: (*source.front.forward(call)[:2], bytes(PIECE)),
+    )
+    source.start()
+    assert source.finish() == [("failed", "k"), ("missing", "k")]
+    assert not source.staged().exists()
+
+
+def test_a_stalled_large_object_blocks_no_other_key_or_bucket(source):
+    second, released = f"{source.bucket}-2", threading.Event()
+    source.minio.create_bucket(Bucket=second)
+    for number in range(4):
+        source.put(f"large{number}", LARGE)
+    source.put("small")
+    source.put("other", LARGE[:PIECE], second)
+    source.front.misbehave(
+        lambda call: "range" in call.headers,
+        lambda call: released.wait(120) and source.front.forward(call),
+    )
+    run_until(imports, source.start(second), lambda: source.keys() and source.keys(second))
+    released.set()
+    assert source.finish() == []
+
+
+@pytest.mark.parametrize("position", [[0, "copy", "a"], [0, "compare", "a"]])
+def test_a_run_of_an_earlier_release_goes_on(source, position):
+    for key in ("a", "b"):
+        source.put(key)
+    source.start()
+    source.run.position = position
+    source.run.save()
+    missing = "a" if position[1] == "copy" else "b"
+    assert source.finish() == [("missing", missing)]
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        [("Version", 1), ("DeleteMarker", 0), ("Version", 0)],
+        [("Version", 0), ("Version", 0), ("DeleteMarker", 0), ("Version", 0), ("DeleteMarker", 0)],
+        [("DeleteMarker", 0), ("Version", 0), ("DeleteMarker", 0), ("Version", 0)],
+        [("Version", 0), ("DeleteMarker", 5)],  # a multipart upload that began before the delete
+    ],
+)
+def test_versions_and_markers_keep_the_order_of_the_listing(source, history):
+    rows = "".join(
+        f"<{kind}><Key>k</Key><VersionId>{number}</VersionId><Size>{int(kind == 'Version')}</Size>"
+        f"<IsLatest>{str(not number).lower()}</IsLatest><ETag>e{number}</ETag>"
+        f"<LastModified>2024-05-01T10:00:0{second}.000Z</LastModified></{kind}>"
+        for number, (kind, second) in enumerate(history)
+    )
+
+    def answer(call):
+        if "versions" in call.query:
+            return 200, {}, f"<ListVersionsResult>{rows}</ListVersionsResult>".encode()
+        if call.key:
+            return 200, {}, b"<Tagging/>" if "tagging" in call.query else b"x"
+        return source.front.forward(call)
+
+    source.front.answer = answer
+    source.start()
+    assert source.finish() == []
+    expected = [f"e{n}" if kind == "Version" else "" for n, (kind, _) in enumerate(history)]
+    assert [one.etag for one in versions(source.bucket)] == expected
