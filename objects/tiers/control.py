@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from django.db import transaction
@@ -18,6 +18,7 @@ from core.errors import (
     EntityAlreadyExists,
     InvalidArgument,
     NoSuchEntity,
+    OperationAborted,
     TierUnavailable,
 )
 from core.io import bridge
@@ -37,6 +38,8 @@ from tenants.models import Tenant
 MAX_CLASSES = 50
 MAX_COLDNESS = 10_000
 MAX_OPTIONS_BYTES = 64 << 10
+# How often a new location is checked again for data that has arrived during the last check.
+_CATCH_UPS = 10
 _LABELS_IN_USE = f"""
     SELECT EXISTS (SELECT FROM bucket b, LATERAL (
                SELECT FROM version WHERE bucket_id = b.id AND {STATE} IN ('c', 'n')
@@ -110,22 +113,34 @@ def update(
     detail: dict[str, Any] = {"fields": changed}
     detail |= {} if immutable is None else {"immutable": immutable}
     detail |= {"accept_missing": True} if accept_missing else {}
-    proof = None
-    if options is not None:
-        row.host_key = row.host_key or ""
-        changed = [*changed, "host_key"]
-        tier = remote.RemoteTier(row.name, row.backend, options, row.host_key)
-        if not accept_missing:
-            with _as_refusal("The options must lead to the tier's existing data. "):
-                proof = relocation.prove(tier, every_blob=moves_away)
-        _prepare(row, tier)
-    with transaction.atomic():
+
+    @transaction.atomic
+    def save(proof: relocation.Proof | None = None) -> None:
         _publish(actor, "update", _registered(name), **detail)
         if moves_away or accept_missing:
             relocation.switch(row.name, proof)
-        row.save(update_fields=changed)
+        row.save(update_fields=changed if options is None else [*changed, "host_key"])
         if accept_missing or immutable:
             enqueue(SCRUB_REMOTE, row.name, detail={"full": True} if accept_missing else None)
+
+    if options is None:
+        save()
+        return row
+    row.host_key = row.host_key or ""
+    tier = remote.RemoteTier(row.name, row.backend, options, row.host_key)
+    if accept_missing:
+        _prepare(row, tier)
+        save()
+        return row
+    with _as_refusal("The options must lead to the tier's existing data. "):
+        proof = relocation.prove(tier, every_blob=moves_away)
+        _prepare(row, tier)
+        for _ in range(_CATCH_UPS):
+            with suppress(OperationAborted):
+                save(proof)
+                return row
+            relocation.catch_up(tier, proof)
+    save(proof)
     return row
 
 

@@ -75,10 +75,8 @@ async def write_step(store: Store, found: Found, tier_name: str) -> RemoteCopy |
         if transfer and start and not await tier.has(*blob(copy, 0)):
             await store.control(transfers.drop, transfer.id)
             return None
-    except BaseException as error:
-        # A backend that cannot overwrite would keep a torn blob for ever.
-        is_torn = isinstance(error.__cause__, ValueError)
-        if transfer is None or (is_torn and transfer.attempts >= 2):
+    except BaseException:
+        if transfer is None:
             await store.control(release, copy)
         raise
     return copy
@@ -162,7 +160,7 @@ async def _write_blobs(
             counted = {"chunks": Greatest("chunks", index + 1), "changed": Now()}
             if not await store.control(_unfinished(copy).update, **counted):
                 return False  # it was released meanwhile, and the next step starts another
-            await tier.put(name, bytes(buffer[:size]))
+            await _put(store, tier, copy, name, bytes(buffer[:size]))
             del buffer[:size]
             start += size
             if copy.size > copy.chunk_bytes:
@@ -170,6 +168,19 @@ async def _write_blobs(
             if clock.monotonic() >= until:
                 break
     return start == copy.size
+
+
+async def _put(
+    store: Store, tier: remote.RemoteTier, copy: RemoteCopy, name: str, content: bytes
+) -> None:
+    try:
+        await tier.put(name, content)
+    except TierUnavailable as error:
+        # A backend that cannot overwrite would keep a torn blob for ever, so start another copy.
+        retried = Transfer.objects.filter(copy_id=copy.id, attempts__gte=2)
+        if isinstance(error.__cause__, ValueError) and await store.control(retried.exists):
+            await store.control(release, copy)
+        raise
 
 
 @transaction.atomic

@@ -64,31 +64,40 @@ def prove(tier: remote.RemoteTier, *, every_blob: bool) -> Proof:
             raise TierUnavailable(f"The blob {problem}.")
     if every_blob:
         _require_all(tier, copies.paged(wanted.filter(changed__lt=proof.since)))
-        recent = list(wanted.filter(changed__gte=proof.since))
-        _require_all(tier, recent)
-        proof.recent.extend(copy.id for copy in recent)
+        catch_up(tier, proof)
     return proof
 
 
+def catch_up(tier: remote.RemoteTier, proof: Proof) -> None:
+    """Extend the proof to the copies that have become live since."""
+    recent = list(_unproven(tier.name, proof))
+    _require_all(tier, recent)
+    proof.recent.extend(copy.id for copy in recent)
+
+
 def switch(tier_name: str, proof: Proof | None) -> None:
-    """Call it in the transaction that saves another location. Unfinished copies start again."""
+    """Call it in the transaction that saves another location. Unfinished copies start again.
+
+    Raises `OperationAborted` if the proof must catch up first.
+    """
     # A new copy's row waits for this lock, and its writer then reads the new options.
     StorageClass.objects.select_for_update().get(name=tier_name)
     RemoteCopy.objects.filter(tier_id=tier_name, state=RemoteCopy.State.WRITING).update(
         state=RemoteCopy.State.RELEASED, changed=Now()
     )
-    if proof is None:
-        return
-    if _needed(tier_name).filter(changed__gte=proof.since).exclude(id__in=proof.recent).exists():
+    if proof is not None and _unproven(tier_name, proof).exists():
         raise OperationAborted(
-            f"More data was moved to {tier_name} during the check. Pause the `transition` jobs,"
-            " copy the new blobs too, and try again."
+            f"Data keeps moving to {tier_name}. Pause the `transition` jobs and try again."
         )
 
 
 def _needed(tier_name: str) -> QuerySet[RemoteCopy]:
     """The copies that a location must hold. Those known to be damaged cannot be asked for."""
     return upkeep.live(tier_name).filter(problem="", chunks__gt=0)
+
+
+def _unproven(tier_name: str, proof: Proof) -> QuerySet[RemoteCopy]:
+    return _needed(tier_name).filter(changed__gte=proof.since).exclude(id__in=proof.recent)
 
 
 def _require_all(tier: remote.RemoteTier, wanted: Iterable[RemoteCopy]) -> None:

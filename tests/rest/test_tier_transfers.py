@@ -3,6 +3,7 @@
 import threading
 
 import pytest
+from django.core.files.storage import FileSystemStorage, Storage
 from django.db.models.functions import Now
 
 from core.observability import metrics
@@ -86,6 +87,29 @@ def test_an_upload_starts_again_if_its_first_blobs_have_gone(tiered):
 
     run_json("tier", "set", tiered.cold, "--read-through")
     assert (tiered.policies("large"), tiered.s3("GET", "large").body) == (set(), CONTENT)
+
+
+class WriteOnce(Storage):
+    """A backend of an operator's own, which never overwrites."""
+
+    def __init__(self, location):
+        files = FileSystemStorage(location)
+        self._open, self._save = files._open, files._save
+        self.exists, self.delete, self.size = files.exists, files.delete, files.size
+
+
+def test_a_torn_blob_that_cannot_be_overwritten_does_not_stop_the_move(tiered, tmp_path):
+    tiered.path = tmp_path / "once"
+    backend = (f"--backend={__name__}.WriteOnce", f"--option=location={tiered.path}")
+    name = run_json("tier", "add", f"w{tiered.cold}", *backend, "--read-through")["name"]
+    tiered.put("large", name)
+    killed_after(2, transition, f"local>{name}")
+    (tiered.path / remote.blob_name(RemoteCopy.objects.get().id, 1)).write_bytes(b"torn")
+
+    assert ["checksum" in run_pass("transition") for _ in range(4)] == [True, True, True, False]
+
+    collect()
+    assert (len(tiered.blobs()), tiered.s3("GET", "large").body) == (CHUNKS, CONTENT)
 
 
 def test_a_restore_goes_on_where_a_killed_worker_left_it(tiered, calls):

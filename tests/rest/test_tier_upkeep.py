@@ -230,7 +230,7 @@ def test_data_that_arrives_during_a_relocation_is_not_left_behind(tiered, tmp_pa
         patch.setattr(
             relocation, "prove", lambda *a, **k: (prove(*a, **k), tiered.archive("b", b"y"))[0]
         )
-        with pytest.raises(CommandError, match="during the check"):
+        with pytest.raises(CommandError, match="missing or incomplete"):
             run_json(*change)
 
     shutil.copytree(tiered.path, tmp_path / "new", dirs_exist_ok=True)
@@ -240,6 +240,22 @@ def test_data_that_arrives_during_a_relocation_is_not_left_behind(tiered, tmp_pa
     run_json(*change)
     late = moves.Placement(tiered.cold, "ec-6-3", moves.Tiering(copy=str(copy.id)))
     assert not blocking.call(moves.commit, found, late, None, drops_local=True)
+
+
+def test_another_path_to_the_same_files_is_accepted_while_data_arrives(
+    tiered, tmp_path, monkeypatch
+):
+    (tmp_path / "alias").symlink_to(tiered.path)
+    prove = relocation.prove
+    monkeypatch.setattr(
+        relocation, "prove", lambda *a, **k: (prove(*a, **k), tiered.archive("a", b"x"))[0]
+    )
+
+    run_json(
+        "tier", "set", tiered.cold, f"--option=location={tmp_path / 'alias'}", "--read-through"
+    )
+
+    assert tiered.s3("GET", "a").body == b"x"
 
 
 def test_a_locked_version_survives_the_loss_of_its_tier(locked, s3):

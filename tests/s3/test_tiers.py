@@ -25,12 +25,13 @@ def test_an_object_is_archived_to_s3_and_restored(store, account, s3, bucket, tm
     file = tmp_path / "options.json"
     file.write_text(json.dumps(options), "utf-8-sig")
     store.manage("tier", "add", "OFFSITE", "--backend", "s3", "--options-file", str(file))
-    content, target = random.Random(1).randbytes(9 << 20), {"Bucket": bucket, "Key": "a"}
+    content, target = random.Random(1).randbytes(17 << 20), {"Bucket": bucket, "Key": "a"}
     s3.put_object(**target, Body=content, StorageClass="OFFSITE")
     store.manage("jobs", "run", "transition", "--wait")
 
     headers = s3.head_object(**target)["ResponseMetadata"]["HTTPHeaders"]
     assert headers["x-objstore-durability"] == "remote"
+    assert store.manage_json("cluster", "verify", "--tier", "OFFSITE")["remote"]["bytes"] == len(content)
     with pytest.raises(ClientError, match="InvalidObjectState"):
         s3.get_object(**target)
     s3.restore_object(

@@ -66,11 +66,14 @@ class Command(cluster.Command):
             raise CommandError("--tier cannot be combined with --drive or --segment.")
         elif options["tier"].upper() not in tiers:
             raise CommandError(f"There is no remote tier {options['tier']}.")
-        remote = verification.verify(
-            [options["tier"].upper()] if options["tier"] else tiers,
-            repair=not options["no_repair"],
-            bytes_per_s=options["rate"] and options["rate"] * 1e6,
-        )
+        try:
+            remote = verification.verify(
+                [options["tier"].upper()] if options["tier"] else tiers,
+                repair=not options["no_repair"],
+                bytes_per_s=options["rate"] and options["rate"] * 1e6,
+            )
+        except KeyboardInterrupt:
+            raise CommandError("Interrupted before all remote copies were read.") from None
         if not remote.is_whole:
             self._verdict = f"{self._verdict} {remote.verdict()}".strip()
         found |= {"whole": found["whole"] and remote.is_whole, "remote": asdict(remote)}
