@@ -136,6 +136,21 @@ class Run:
         # Unlike shutil, cp keeps the owner: as root, PostgreSQL runs as another user.
         subprocess.run(["cp", "-a", original, data], check=True)
 
+    @contextmanager
+    def private_server(self) -> Iterator[str]:
+        """The URL of a migrated database on a server of its own, whose xmin nobody else holds."""
+        directory = self.directory / f"private-{self.worker}"
+        server = EmbeddedPostgres(
+            directory / "pg", directory / "sock", log=directory / "postgres.log"
+        )
+        self.copy_migrated_server(server.data)
+        server.start()
+        try:
+            yield server.url()
+        finally:
+            server.stop()
+            shutil.rmtree(directory, ignore_errors=True)
+
     def _clone(self, name: str) -> None:
         self.start_servers()
         with _locked(self.directory / "template.lock"):

@@ -13,6 +13,7 @@ import psycopg
 import pytest
 
 from core.names import new_id
+from tests.support import session
 from tests.support.large_bucket import Bucket, connected
 
 CURRENT = "SELECT * FROM list_current(%s, %s, %s, %s, %s, %s)"
@@ -27,8 +28,15 @@ PATIENCE_S = 60.0
 
 
 @pytest.fixture(scope="module")
-def large(module_database: str) -> Iterator[Bucket]:
-    with connected(module_database) as connection:
+def own_server() -> Iterator[str]:
+    """Scans skip dead index entries only once no transaction of the whole server is older."""
+    with session.current().private_server() as url:
+        yield url
+
+
+@pytest.fixture(scope="module")
+def large(own_server: str) -> Iterator[Bucket]:
+    with connected(own_server) as connection:
         connection.execute("ALTER TABLE version SET (autovacuum_enabled = false)")
         connection.execute("ALTER TABLE upload SET (autovacuum_enabled = false)")
         bucket = Bucket(connection)
@@ -112,11 +120,9 @@ def test_a_listing_touches_what_it_returns(large: Bucket, case: Case) -> None:
     check(large, case)
 
 
-def test_nothing_touches_more_once_statistics_are_there(
-    large: Bucket, module_database: str
-) -> None:
+def test_nothing_touches_more_once_statistics_are_there(large: Bucket, own_server: str) -> None:
     large.connection.execute("ANALYZE version, upload")
-    with connected(module_database) as connection:
+    with connected(own_server) as connection:
         seen = large.by(connection)
         for case in CASES:
             check(seen, case)
