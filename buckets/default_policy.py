@@ -24,7 +24,7 @@ from django_common import statements
 from jobs.catalogue import DEFAULT_POLICY
 from jobs.enqueue import enqueue
 from storage_nodes.cluster import default_policy as stored
-from storage_nodes.cluster import groups
+from storage_nodes.cluster import groups, policy_record
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.policy_choice import best_for, protection
@@ -49,7 +49,7 @@ def describe() -> dict[str, Any]:
     return {
         "policy": name,
         "source": str(source),
-        "survives": protection(stored.drives_in_service(), policy(name))._asdict(),
+        "survives": protection(policy_record.drives_in_service(), policy(name))._asdict(),
         "following_buckets": Bucket.objects.filter(follows_default=True).count(),
     }
 
@@ -74,7 +74,7 @@ def change(text: str, *, actor: str) -> None:
                 f"{chosen.name} needs {counted(chosen.copies_fast, 'drive')} for a write, but only"
                 f" {count} can take one. Add drives first."
             )
-        stored.record(chosen.name, source, drives, actor=actor)
+        policy_record.record(chosen.name, source, drives, actor=actor)
         enqueue(DEFAULT_POLICY, detail={"full": True})
 
 
@@ -83,9 +83,9 @@ def apply_setting(*, actor: str) -> None:
     with _changing() as row:
         if stored.is_configured():
             name = policy(config().coding.default_policy).name
-            stored.record(name, Source.SETTING, [], actor=actor)
+            policy_record.record(name, Source.SETTING, [], actor=actor)
         elif row.source == Source.SETTING:
-            stored.record(row.policy, Source.OPERATOR, [], actor=actor)
+            policy_record.record(row.policy, Source.OPERATOR, [], actor=actor)
 
 
 def review() -> None:
@@ -97,10 +97,10 @@ def review() -> None:
         if row.source != Source.AUTOMATIC or stored.is_configured():
             return
         drives = _candidates(row)
-        now, before = set(stored.topology(drives)), set(row.topology)
+        now, before = set(policy_record.topology(drives)), set(row.topology)
         chosen = best_for(drives) if now - before else policy(row.policy)
         if drives and now != before and _writable_count(chosen) >= chosen.copies_fast:
-            stored.record(chosen.name, Source.AUTOMATIC, drives, actor=AUTOMATIC_ACTOR)
+            policy_record.record(chosen.name, Source.AUTOMATIC, drives, actor=AUTOMATIC_ACTOR)
 
 
 def lagging_buckets() -> list[UUID]:
@@ -170,13 +170,13 @@ def _classify_older_buckets(defaults: set[str]) -> None:
 def _candidates(row: DefaultPolicy) -> list[DriveView]:
     """The drives to choose for. A node that is only registered could not take its share yet."""
     unseen = set(Drive.objects.filter(node__last_seen=None).values_list("pk", flat=True))
-    drives = [one for one in stored.drives_in_service() if one.group == DEFAULT_GROUP]
+    drives = [one for one in policy_record.drives_in_service() if one.group == DEFAULT_GROUP]
     return [
         drive
-        for drive, entry in zip(drives, stored.topology(drives), strict=True)
+        for drive, entry in zip(drives, policy_record.topology(drives), strict=True)
         if drive.id not in unseen or entry in row.topology
     ]
 
 
 def _writable_count(chosen: StoragePolicy) -> int:
-    return sum(drive.can_take(0) for drive in in_group(stored.drives_in_service(), chosen))
+    return sum(drive.can_take(0) for drive in in_group(policy_record.drives_in_service(), chosen))

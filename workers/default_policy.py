@@ -21,10 +21,10 @@ from jobs.enqueue import enqueue
 from jobs.models import FAILED, Job
 from jobs.step import Step
 from objects.models import Upload
-from storage_nodes.cluster.default_policy import drives_in_service
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.policy_choice import protection
+from storage_nodes.cluster.policy_record import drives_in_service
 from storage_nodes.policy import policy
 from workers.context import Context
 from workers.registry import handles

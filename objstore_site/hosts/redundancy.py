@@ -8,7 +8,7 @@ from buckets.models import Bucket
 from core.config import Config
 from objects.services import durability_report
 from objstore_site.hosts.findings import Finding
-from storage_nodes.cluster import default_policy, exposure
+from storage_nodes.cluster import default_policy, exposure, policy_record
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.policy import policy
 
@@ -22,7 +22,7 @@ _PROTECT = (
 
 def check(config: Config) -> Iterator[Finding]:
     """Findings about the journal, stored data and the policies of future writes."""
-    has_nodes = len({drive.node for drive in default_policy.drives_in_service()}) > 1
+    has_nodes = len({drive.node for drive in policy_record.drives_in_service()}) > 1
     yield from _journal(has_nodes)
     if size_and_names := _exposed("drives"):
         yield Finding(f"Data has no redundancy: {size_and_names}.", _PROTECT, "warning")

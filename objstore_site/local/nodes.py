@@ -14,7 +14,7 @@ from django.db import transaction
 from core.config import Config
 from objstore_site.hosts import membership
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
-from storage_nodes.cluster import default_policy, registration
+from storage_nodes.cluster import policy_record, registration
 from storage_nodes.models import Drive
 from storage_nodes.node import added_drives
 from storage_nodes.node.disk import OwnedFd
@@ -52,7 +52,7 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
                 drives=drives,
             ).drives.values()
         if is_new_store:
-            default_policy.choose(actor=actor)
+            policy_record.choose(actor=actor)
         if paths:
             remember_drives(config.home, paths)
     unusable = [Drive.State.REMOVED, Drive.State.FENCED]

@@ -15,6 +15,7 @@ from jobs.models import Job
 from objects.models import Version
 from objstore_site.hosts import redundancy
 from storage_nodes.cluster import default_policy as stored
+from storage_nodes.cluster import policy_record
 from storage_nodes.models import DefaultPolicy, Drive, Node, Zone
 from tenants.models import Tenant
 from tests.support.commands import run, run_json
@@ -51,7 +52,7 @@ def one_disk(site):
         model.objects.all().delete()
     Bucket.objects.update(follows_default=False)
     add_host()
-    stored.choose(actor="test")
+    policy_record.choose(actor="test")
 
 
 def grow(*hosts):

@@ -13,7 +13,7 @@ from jobs.models import Change
 from journal import queries, registry, schema, triggers
 from journal.rebuild import tables
 from objstore_site import functions
-from storage_nodes.cluster import default_policy
+from storage_nodes.cluster import default_policy, policy_record
 from tenants import accounts, second_factor
 from tenants.administration import iam
 from tenants.callers import load_caller
@@ -54,7 +54,7 @@ def test_console_users_keep_their_permissions_under_other_ids(source, save):
     group.permissions.add(Permission.objects.get(codename="view_audit"))
     user.user_permissions.set(Permission.objects.filter(codename__in=["view_job", "add_job"]))
     user.user_permissions.remove(Permission.objects.get(codename="add_job"))
-    default_policy.record("ec-2-2", "operator", [], actor="test")
+    policy_record.record("ec-2-2", "operator", [], actor="test")
     save()
     with psycopg.connect(source.target) as target:
         target.execute("UPDATE auth_permission SET id = id + 5000")

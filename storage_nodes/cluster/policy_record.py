@@ -1,0 +1,42 @@
+"""Records the default storage policy, with the drives that it was chosen for."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from django_common import statements
+from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.policy_choice import best_for
+from storage_nodes.models import DefaultPolicy, Drive
+from storage_nodes.policy import DEFAULT_GROUP
+from tenants import audit
+
+_ACTION = "store.default_policy"
+_SUBJECT = "store"
+
+
+def drives_in_service() -> list[DriveView]:
+    """The drives that data is meant to be on, of all groups. Failed ones count until removed."""
+    leaving = set(Drive.objects.filter(draining=True).values_list("pk", flat=True))
+    views = map(drive_view, statements.rows(DRIVES))
+    return [view for view in views if view.weight > 0 and view.id not in leaving]
+
+
+def topology(drives: Sequence[DriveView]) -> list[str]:
+    """What an automatic choice depends on, one entry for each drive."""
+    return [f"{drive.id} {drive.node} {drive.zone}" for drive in drives]
+
+
+def choose(*, actor: str) -> None:
+    """Record the policy that fits a new store. Call it in the transaction that adds the drives."""
+    drives = [one for one in drives_in_service() if one.group == DEFAULT_GROUP]
+    record(best_for(drives).name, DefaultPolicy.Source.AUTOMATIC, drives, actor=actor)
+
+
+def record(name: str, source: str, drives: Sequence[DriveView], *, actor: str) -> None:
+    """Store the policy, who chose it and for which drives. A new policy or source is audited."""
+    is_same = DefaultPolicy.objects.filter(policy=name, source=source).exists()
+    row = {"policy": name, "source": source, "topology": topology(drives)}
+    DefaultPolicy.objects.update_or_create(pk=1, defaults=row)
+    if not is_same:
+        audit.record(actor, _ACTION, _SUBJECT, policy=name, source=source, drives=len(drives))
