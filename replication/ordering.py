@@ -6,10 +6,14 @@ from collections.abc import Collection, Sequence
 from itertools import groupby, takewhile
 from operator import attrgetter
 
-from django.db.models import Exists, OuterRef, QuerySet
+from django.contrib.postgres.functions import TransactionNow
+from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
 from django_common import statements
+from objects.lifecycle.selection import PREFER_INDEXES
 from replication.backlog import FAILED_AFTER
 from replication.models import SIZE_CLASSES, Link, Transfer
 from replication.pump import size_class
@@ -38,11 +42,19 @@ _HOLD = f"""
     )
     UPDATE replication_transfer t SET retry_at = held.retry_at FROM held WHERE t.id = held.id
 """
+# A backlog can grow faster than its statistics. With a range and an order that only the index of
+# keys provides, the planner has no other choice (see objects/sql/lookup.sql).
+_FIRST_DUE = """
+    SELECT e.id FROM replication_transfer e
+     WHERE e.link_id = replication_transfer.link_id AND (e.retry_at > now()) IS NOT TRUE
+       AND e.key BETWEEN replication_transfer.key AND replication_transfer.key
+     ORDER BY e.key, e.id LIMIT 1
+"""
 _DUE_OF_KEYS = """
     SELECT t.* FROM unnest(%s::text[]) WITH ORDINALITY AS k (key, place), LATERAL (
         SELECT * FROM replication_transfer
-         WHERE link_id = %s AND key = k.key AND (retry_at > now()) IS NOT TRUE
-         ORDER BY id LIMIT %s) t
+         WHERE link_id = %s AND key BETWEEN k.key AND k.key AND (retry_at > now()) IS NOT TRUE
+         ORDER BY key, id LIMIT %s) t
      ORDER BY k.place, t.id
 """
 
@@ -52,6 +64,7 @@ def due(link: Link) -> QuerySet[Transfer]:
     return link.transfer_set.exclude(retry_at__gt=Now())
 
 
+@transaction.atomic
 def next_keys(
     link: Link, lane: str, busy: Collection[str], count: int, *, is_new: bool
 ) -> list[str]:
@@ -59,8 +72,8 @@ def next_keys(
 
     `is_new` leaves out the transfers that have failed before.
     """
-    earlier = due(link).filter(key=OuterRef("key"), id__lt=OuterRef("id"))
-    first = due(link).filter(SIZE_CLASSES[lane], ~Exists(earlier)).exclude(key__in=busy)
+    statements.changed(PREFER_INDEXES)
+    first = due(link).filter(SIZE_CLASSES[lane], id=RawSQL(_FIRST_DUE, ())).exclude(key__in=busy)
     if is_new:
         first = first.filter(last_error="")
     rows = list(first.order_by("id").values_list("key", "retry_at")[:count])
@@ -71,7 +84,8 @@ def next_keys(
 
 def runs(link: Link, lane: str, keys: Sequence[str], *, is_plain: bool) -> list[list[Transfer]]:
     """For each key, the transfers to send now, in order. The caller has locked the keys."""
-    failing = link.transfer_set.filter(key__in=keys, retry_at__gt=Now())
+    # All three statements must agree on what is waiting, so they use the transaction's time.
+    failing = link.transfer_set.filter(key__in=keys, retry_at__gt=TransactionNow())
     if waiting := list(failing.values_list("key", flat=True).distinct()):
         # What is held back holds back others in turn.
         while statements.changed(_HOLD, link=link.id, keys=waiting, is_plain=is_plain):

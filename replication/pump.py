@@ -23,6 +23,7 @@ SMALL_QUEUE = 256
 # So many large transfers take turns, piece by piece. Later ones start when one of these has ended.
 LARGE_BEGUN = 32
 POLL_S = 0.5
+_LARGER = {"small": ("medium", "large"), "medium": ("large",), "large": ()}
 
 
 def size_class(size_bytes: int) -> str:
@@ -68,11 +69,10 @@ class Pump(Generic[Key]):
         self._paused_until = clock.monotonic() + seconds
 
     def is_open(self, lane: str) -> bool:
-        """Whether a transfer may start. Small ones go on while the turn waits for a longer one."""
+        """Whether a transfer may start. While the turn waits for a transfer, smaller ones go on."""
         if self.is_paused:
             return False
-        has_long = any(one != "small" for one, _ in self._tasks.values())
-        return not self.is_turn_over or (lane == "small" and has_long)
+        return not self.is_turn_over or any(one in _LARGER[lane] for one, _ in self._tasks.values())
 
     def room(self, lane: str) -> int:
         """How many tasks the lane takes now."""

@@ -15,15 +15,18 @@ from uuid import UUID
 
 import msgspec
 from botocore.exceptions import ClientError
-from django.db.models import Exists, OuterRef
+from django.db import transaction
+from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
 from buckets.models import Bucket
 from buckets.values import BucketView
 from core.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreError
 from core.observability import metrics
+from django_common import statements
 from jobs.step import NotYet
 from objects import blocking
+from objects.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
 from replication.errors import reason_of
 from replication.importing.versions import Copy, RemoteVersion
@@ -41,6 +44,13 @@ OUTAGE_WAIT_S = 10.0
 _SLOTS = {"small": 8, "medium": 3, "large": 3}
 _BUSY_STATUSES = (429, 502, 503, 504, 507)
 _REST_S = 0.2
+# The range leaves the planner only the index of keys, whatever its statistics say.
+_FIRST_OF_KEY = """
+    SELECT e.id FROM import_item e
+     WHERE e.run_id = import_item.run_id AND e.bucket_id = import_item.bucket_id
+       AND e.key BETWEEN import_item.key AND import_item.key
+     ORDER BY e.key, e.id LIMIT 1
+"""
 
 
 def backoff_s(attempts: int) -> float:
@@ -117,16 +127,15 @@ class Copier:
         pump, wants_more = self._pump, False
         if pump.is_turn_over and not pump.busy:
             pump.begin_turn()
-        items = self._run.items
-        earlier = items.filter(
-            bucket_id=OuterRef("bucket_id"), key=OuterRef("key"), id__lt=OuterRef("id")
-        )
-        due = items.exclude(retry_at__gt=Now()).filter(~Exists(earlier)).order_by("id")
+        first = self._run.items.filter(id=RawSQL(_FIRST_OF_KEY, ()))
+        due = first.exclude(retry_at__gt=Now()).order_by("id")
         for lane, sizes in SIZE_CLASSES.items():
             if not (room := pump.room(lane)):
                 continue
             count = LARGE_BEGUN if lane == "large" else room
-            rows = list(due.filter(sizes).exclude(id__in=pump.busy)[:count])
+            with transaction.atomic():
+                statements.changed(PREFER_INDEXES)
+                rows = list(due.filter(sizes).exclude(id__in=pump.busy)[:count])
             rows.sort(key=lambda one: one.retry_at.timestamp() if one.retry_at else 0.0)
             wants_more |= lane == "small" and len(rows) < room
             buckets = self._buckets({one.bucket_id for one in rows})

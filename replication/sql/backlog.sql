@@ -97,10 +97,15 @@ $$;
 CREATE OR REPLACE FUNCTION replicate_put() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
     the_link uuid;
+    the_action text := 'put';
 BEGIN
+    -- Only an import comes with an ordinal. If it brings a deleted version back, destinations have tombstones.
+    IF NEW.ordinal IS NOT NULL AND has_tombstone(NEW.bucket_id, NEW.key, coalesce(NEW.source_id, NEW.id)) THEN
+        the_action := 'repair';
+    END IF;
     FOR the_link IN SELECT link_id FROM wanted_links(NEW, NEW.tags) LOOP
         PERFORM select_version(the_link, NEW.id);
-        PERFORM queue_transfer(the_link, 'put', NEW, false);
+        PERFORM queue_transfer(the_link, the_action, NEW, false);
     END LOOP;
     RETURN NULL;
 END
@@ -135,7 +140,7 @@ BEGIN
     IF is_expired AND OLD.is_marker AND OLD.is_latest THEN
         PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, jsonb_build_object(
             'id', identity, 'last_modified', OLD.last_modified, 'ordinal', coalesce(OLD.ordinal, 0)));
-    ELSIF OLD.replication = 'REPLICA' THEN
+    ELSIF OLD.replication = 'REPLICA' OR OLD.ordinal IS NOT NULL THEN
         PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, NULL);
     END IF;
     DELETE FROM replication_selection WHERE version_id = OLD.id;

@@ -13,7 +13,15 @@ from replication.importing import copying
 from replication.importing import run as importing
 from replication.models import ImportItem
 from tests.rest.boto import read
-from tests.rest.replicating import minio_behind_front, run_until, shrink_pieces, versions
+from tests.rest.replicating import (
+    DELETES,
+    link,
+    minio_behind_front,
+    run,
+    run_until,
+    shrink_pieces,
+    versions,
+)
 from tests.support.front import dripping, endless, error
 from tests.support.regions import create_versioned
 from workers.imports import imports
@@ -199,6 +207,22 @@ def test_a_stalled_large_object_blocks_no_other_key_or_bucket(source):
     run_until(imports, source.start(second), lambda: source.keys() and source.keys(second))
     released.set()
     assert source.finish() == []
+
+
+def test_a_version_that_is_imported_again_is_replicated_again(api, s3, source):
+    target = api.new_bucket("Enabled")
+    create_versioned(source.bucket, s3)
+    link(api, source.bucket, (target, DELETES))
+    source.put("k")
+    for _ in range(2):
+        source.start()
+        source.finish()
+        run(source.bucket)
+        assert source.keys(target) == ["k"]
+        s3.delete_object(Bucket=source.bucket, Key="k", VersionId=versions(source.bucket)[0].id.hex)
+        run(source.bucket)
+        assert source.keys(target) == []
+    api.delete(f"buckets/{source.bucket}/replication", expect=204)
 
 
 @pytest.mark.parametrize("position", [[0, "copy", "a"], [0, "compare", "a"]])

@@ -5,6 +5,7 @@ import base64
 import json
 import random
 import threading
+from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
 
@@ -16,7 +17,7 @@ from core.errors import InvalidRequest
 from core.io.streams import Whole
 from jobs.step import GiveUp, NotYet
 from objects.models import Upload
-from replication import framing, remote_client, remotes
+from replication import framing, pump, remote_client, remotes
 from replication.manifest import DIGEST_HEADER, VERSIONS_HEADER, parse_manifest
 from replication.models import Link, Transfer
 from tests.rest.boto import read, upload_parts
@@ -184,6 +185,22 @@ def test_stalled_large_transfers_block_no_other_object(s3, versioned, target, fr
     released.set()
     run(versioned)
     assert versions(target).count() == 8
+
+
+def test_a_time_slice_ends_only_between_pieces(s3, versioned, target, front, monkeypatch):
+    monkeypatch.setattr(pump, "TURN_S", 0.2)
+    released = threading.Event()
+    front.misbehave(
+        lambda call: call.key == "large", lambda call: released.wait(120) and front.forward(call)
+    )
+    s3.put_object(Bucket=versioned, Key="large", Body=LARGE)
+    with closing(replicate(the_link(), None, None)) as steps:
+        assert any(call.key == "large" for _ in steps for call in front.calls)
+        assert next(steps).cursor is None  # this waited for longer than a turn
+        s3.put_object(Bucket=versioned, Key="medium", Body=LARGE[:PIECE])
+        assert next(step for step in steps if versions(target).exists()).cursor is None
+        released.set()
+        assert any(step.cursor is not None for step in steps)
 
 
 def test_large_transfers_take_turns(s3, versioned, target, front):
