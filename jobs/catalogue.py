@@ -212,7 +212,7 @@ DELIVER = Family(
 )
 REPLICATION = Family(
     name="replication",
-    does="Adds new changes to the replication backlog.",
+    does="Starts the jobs that send and resync replication backlogs.",
     every_s=1,
 )
 REPLICATE = Family(
@@ -224,7 +224,7 @@ REPLICATE = Family(
 )
 REPLICATION_RESYNC = Family(
     name="replication_resync",
-    does="Updates a bucket's backlog after its rules changed or the feed had a gap.",
+    does="Updates a bucket's backlog after a rule edit, an upgrade or a rebuild.",
     subject="bucket",
 )
 REPLICATION_VERIFY = Family(

@@ -1,1 +1,1 @@
-"""Other deployments and S3 servers: replicating to them, and importing from them."""
+"""Replication to other buckets, regions and S3 servers, and imports from other stores."""

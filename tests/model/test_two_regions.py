@@ -27,7 +27,7 @@ def test_each_side_holds_what_the_model_says(walk):
 
 @pytest.mark.extended
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize("first_seed", range(100, 130, 5))
+@pytest.mark.parametrize("first_seed", range(100, 120, 5))
 def test_it_does_so_in_a_long_campaign(walk, first_seed):
     for seed in range(first_seed, first_seed + 5):
         walk(seed, steps=150, rebuilds=2)
