@@ -174,6 +174,7 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         "job",
         "event_target",
         "dead_letter_list",
+        "failing_event_list",
         "remote",
         "kms_key",
     }
