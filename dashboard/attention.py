@@ -17,6 +17,7 @@ from django_common import statements
 from events.models import Delivery
 from jobs import feed_status
 from jobs.models import FAILED, Job, JobFamily
+from objects.models import RemoteCopy
 from replication.models import Link
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
@@ -49,7 +50,7 @@ class Health:
 def health(forecast: capacity.Forecast | None) -> Health:
     measured = survey.latest()
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
-    findings += _journal()
+    findings += [*_journal(), *_tiers()]
     findings.sort(key=lambda finding: not finding.critical)
     if findings and findings[0].critical:
         return Health("danger", "The store needs your attention now.", findings)
@@ -146,6 +147,12 @@ def _journal() -> Iterator[Finding]:
         yield Finding(text, "See its job", url, True)
     elif spare["nodes"] == 0 and nodes.count() > 1:
         yield Finding("Part of the journal is on one node only.", "See its job", url)
+
+
+def _tiers() -> Iterator[Finding]:
+    if RemoteCopy.objects.filter(state=RemoteCopy.State.LIVE).exclude(problem="").exists():
+        text = "A remote tier has damaged or missing data."
+        yield Finding(text, "See which", "/api/v1/tier-problems", True)
 
 
 def _work() -> Iterator[Finding]:

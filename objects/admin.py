@@ -10,13 +10,10 @@ from typing import Any
 
 from django.contrib import admin
 from django.db.models import QuerySet
-from django.http import HttpRequest
 
-from buckets.models import StorageClass
-from django_common.admin_base import ReadOnlyAdmin, actor
+from django_common.admin_base import ReadOnlyAdmin
 from django_common.admin_lists import LongList
 from objects.models import Extent, Part, RemoteCopy, Transfer, Upload, Usage, Version
-from objects.tiers import control
 
 
 class _LongList(LongList):
@@ -138,33 +135,3 @@ class TransferAdmin(ReadOnlyAdmin):
     list_display = ("id", "job", "bucket", "key", "size", "done_bytes", "attempts", "error")
     search_fields = ("=bucket", "=key")
     ordering = ("-id",)
-
-
-@admin.register(StorageClass)
-class StorageClassAdmin(ReadOnlyAdmin):
-    """Registered storage classes, without their options."""
-
-    list_display = ("name", "coldness", "storage_policy", "backend", "read_through", "immutable")
-    fields = (*list_display, "host_key")
-    search_fields = ("name",)
-    ordering = ("coldness", "name")
-    actions = ("declare_immutable", "withdraw_immutable")
-
-    def has_operate_permission(self, request: HttpRequest) -> bool:
-        return request.user.has_perm("buckets.change_storageclass")
-
-    @admin.action(description="Declare remote tiers immutable", permissions=["operate"])
-    def declare_immutable(self, request: HttpRequest, chosen: QuerySet[StorageClass]) -> None:
-        self._set_immutable(request, chosen, True)
-
-    @admin.action(description="Declare remote tiers not immutable", permissions=["operate"])
-    def withdraw_immutable(self, request: HttpRequest, chosen: QuerySet[StorageClass]) -> None:
-        self._set_immutable(request, chosen, False)
-
-    def _set_immutable(
-        self, request: HttpRequest, chosen: QuerySet[StorageClass], immutable: bool
-    ) -> None:
-        rows = list(chosen.exclude(backend="").exclude(immutable=immutable))
-        for row in rows:
-            control.update(row.name, immutable=immutable, actor=actor(request))
-        self.message_user(request, f"Remote tiers changed: {len(rows)}")

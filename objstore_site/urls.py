@@ -6,7 +6,7 @@ from django.contrib.staticfiles.views import serve as serve_static
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from dashboard.admin_site import iam  # noqa: F401  registers its pages
+from dashboard.admin_site import iam, tiers  # noqa: F401  they register their pages
 from dashboard.admin_site.site import site
 
 site.site_header = "objstore"

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from buckets.models import Bucket
 from core.config import Config
+from objects.models import RemoteCopy
 from objects.services import durability_report
 from objstore_site.hosts.findings import Finding
 from storage_nodes.cluster import default_policy, exposure, policy_record
@@ -30,6 +31,12 @@ def check(config: Config) -> Iterator[Finding]:
         problem = f"Data would not survive the loss of a node: {size_and_names}."
         yield Finding(problem, _PROTECT, "warning")
     yield from _policies()
+    damaged = RemoteCopy.objects.filter(state=RemoteCopy.State.LIVE).exclude(problem="")
+    for tier in damaged.values_list("tier_id", flat=True).distinct():
+        yield Finding(
+            f"The remote tier {tier} has damaged or missing data.",
+            "`objstore tier problems` names the objects.",
+        )
 
 
 def _journal(has_nodes: bool) -> Iterator[Finding]:

@@ -14,15 +14,17 @@ from django.db.models import F
 from django.test import Client
 
 from core import clock
-from core.config import override
+from core.config import config, override
 from core.names import random_hex
 from core.observability import metrics
+from dashboard import attention
 from django_common import statements
 from jobs.models import Job
 from objects import blocking
 from objects.models import RemoteCopy
 from objects.tiers import copies, moves, relocation, remote, report, upkeep
 from objects.tiers.backends.filesystem import PrivateFileSystemStorage
+from objstore_site.hosts import redundancy
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, mark_journaled, run_due, run_pass
 from tests.support.commands import run_json
 from tests.support.work import perform
@@ -138,6 +140,8 @@ def test_scrub_finds_damage_when_a_copy_is_due_and_clears_it_when_it_is_mended(t
     (problem,) = run_json("tier", "problems")
     assert (problem["kind"], problem["bucket"], problem["key"]) == ("damaged", tiered.bucket, "a")
     assert "checksum" in problem["error"]
+    assert any(tiered.cold in one.problem for one in redundancy.check(config()))
+    assert any("remote tier" in one.text for one in attention.health(None).findings)
     blob.write_bytes(content)
     upkeep.request_scrub(tiered.versions.get().id)
     scheduled_scrub(tiered)

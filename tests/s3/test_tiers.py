@@ -31,7 +31,9 @@ def test_an_object_is_archived_to_s3_and_restored(store, account, s3, bucket, tm
 
     headers = s3.head_object(**target)["ResponseMetadata"]["HTTPHeaders"]
     assert headers["x-objstore-durability"] == "remote"
-    assert store.manage_json("cluster", "verify", "--tier", "OFFSITE")["remote"]["bytes"] == len(content)
+    assert store.manage_json("cluster", "verify", "--tier", "OFFSITE")["remote"]["bytes"] == len(
+        content
+    )
     with pytest.raises(ClientError, match="InvalidObjectState"):
         s3.get_object(**target)
     s3.restore_object(
