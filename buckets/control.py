@@ -41,8 +41,9 @@ from jobs.catalogue import DEFAULT_POLICY
 from jobs.enqueue import enqueue
 from kms import control as kms
 from storage_nodes.cluster import default_policy, groups
-from storage_nodes.policy import policy
+from storage_nodes.policy import for_drive_count, policy
 from tenants import audit, limits
+from tenants.models import Tenant
 
 # In place of a storage policy: the bucket follows the store's default.
 FOLLOW_DEFAULT = "default"
@@ -67,7 +68,7 @@ def create(
     storage_policy = _own_policy(storage_policy)
     settings = {
         "region": region,
-        "storage_policy": storage_policy or default_policy.current(),
+        "storage_policy": storage_policy or _default_for(tenant_id),
         "ack": ack or "fast",
         "object_lock": bool(object_lock),
     }
@@ -161,9 +162,10 @@ def set_durability(
     `InvalidArgument` when there can be no such policy.
     """
     own = _own_policy(storage_policy)
-    settings = {"storage_policy": storage_policy and (own or default_policy.current()), "ack": ack}
-    changed = {name: value for name, value in settings.items() if value}
     with locked(bucket_id) as bucket:
+        wanted = storage_policy and (own or _default_for(bucket.tenant_id))
+        settings = {"storage_policy": wanted, "ack": ack}
+        changed = {name: value for name, value in settings.items() if value}
         for name, value in changed.items():
             setattr(bucket, name, value)
         if storage_policy:
@@ -256,6 +258,14 @@ def locked(bucket_id: UUID) -> Iterator[Bucket]:
         if bucket is None:
             raise NoSuchBucket()
         yield bucket
+
+
+def _default_for(tenant_id: UUID) -> str:
+    """The store's default, unless the tenant is pinned to too few drives to write under it."""
+    default = policy(default_policy.current())
+    group = Tenant.objects.filter(pk=tenant_id).values_list("drive_group", flat=True).first()
+    count = groups.size(group) if group else 0
+    return for_drive_count(count).name if 0 < count < default.copies_fast else default.name
 
 
 def _own_policy(text: str | None) -> str | None:

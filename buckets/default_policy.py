@@ -65,7 +65,7 @@ def change(text: str, *, actor: str) -> None:
             )
         if name == AUTO:
             drives = _candidates(row)
-            chosen, source = best_for(drives), Source.AUTOMATIC
+            chosen, source = _best_for(drives, row), Source.AUTOMATIC
         else:
             drives, chosen, source = [], policy(name), Source.OPERATOR
             groups.existing(chosen.group)
@@ -89,18 +89,27 @@ def apply_setting(*, actor: str) -> None:
 
 
 def review() -> None:
-    """Choose again if the choice is automatic and drives have come.
+    """Choose again if the choice is automatic, and drives have come or a drain leaves too few.
 
-    Drives that only leave change nothing, so that replacing a disk does not switch policies.
+    Drives that fail or are removed change nothing: their replacements are expected.
     """
     with _changing() as row:
         if row.source != Source.AUTOMATIC or stored.is_configured():
             return
         drives = _candidates(row)
         now, before = set(policy_record.topology(drives)), set(row.topology)
-        chosen = best_for(drives) if now - before else policy(row.policy)
-        if drives and now != before and _writable_count(chosen) >= chosen.copies_fast:
+        chosen = policy(row.policy)
+        is_too_wide = chosen.width > len(drives) and is_draining()
+        if now - before or (is_too_wide and stored.narrows_to(len(drives))):
+            chosen = _best_for(drives, row)
+        is_new = now != before or chosen.name != row.policy
+        if drives and is_new and _writable_count(chosen) >= chosen.copies_fast:
             policy_record.record(chosen.name, Source.AUTOMATIC, drives, actor=AUTOMATIC_ACTOR)
+
+
+def is_draining() -> bool:
+    """Whether an operator is taking drives out of service."""
+    return Drive.objects.filter(draining=True).exclude(state=Drive.State.REMOVED).exists()
 
 
 def lagging_buckets() -> list[UUID]:
@@ -165,6 +174,13 @@ def _classify_older_buckets(defaults: set[str]) -> None:
     if unknown.exists():
         unknown.filter(~Exists(was_set), storage_policy__in=defaults).update(follows_default=True)
         unknown.update(follows_default=False)
+
+
+def _best_for(drives: Sequence[DriveView], row: DefaultPolicy) -> StoragePolicy:
+    """A store that took writes with one drive must not stop them whenever its second is away."""
+    best = best_for(drives)
+    needed_one = policy(row.first_policy or row.policy).copies_fast == 1
+    return policy("rep-2-1-2") if best.name == "rep-2" and needed_one else best
 
 
 def _candidates(row: DefaultPolicy) -> list[DriveView]:

@@ -141,11 +141,10 @@ def _data(measured: dict[str, Any]) -> Iterator[Finding]:
 
 def _journal() -> Iterator[Finding]:
     spare, url = exposure.of_journal(), "/ui/jobs/?type=journal"
-    nodes = Node.objects.filter(state=Node.State.UP, drive__state=Drive.State.ACTIVE).distinct()
     if (spare["drives"] or 0) < 0:
         text = "A journal file has no readable copy, so a lost database could not be rebuilt."
         yield Finding(text, "See its job", url, True)
-    elif spare["nodes"] == 0 and nodes.count() > 1:
+    elif spare["nodes"] == 0 and exposure.host_count() > 1:
         yield Finding("Part of the journal is on one node only.", "See its job", url)
 
 

@@ -132,6 +132,9 @@ class DefaultPolicy(models.Model):
     id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
     policy = models.TextField()
     source = models.TextField(choices=Source.choices, db_default="automatic")
+    first_policy = models.TextField(
+        db_default="", blank=True, help_text="The policy before it first changed; empty until then"
+    )
     topology = ArrayField(
         models.TextField(),
         db_default=[],

@@ -27,6 +27,8 @@ LARGEST_PACKED = 16 << 20
 MOST_BESIDE_PAYLOAD = 64 << 10
 
 DEFAULT_GROUP = "default"
+# The usual policy by number of drives; more than nine keep the last.
+_BY_COUNT = ("rep-1", "rep-2", "rep-3", "ec-2-2", "ec-3-2", "ec-4-2", "ec-4-3", "ec-5-3", "ec-6-3")
 
 _GROUP = re.compile(r"[a-z0-9][a-z0-9_-]{0,31}", re.ASCII)
 _CODED = re.compile(r"ec-([1-9][0-9]?)-([1-9][0-9]?)", re.ASCII)
@@ -101,6 +103,11 @@ def policy(name: str) -> StoragePolicy:
         "A storage policy must be ec-K-M, rep-N or rep-N-W-R, as in ec-6-3 or rep-3.",
         storage_policy=name,
     )
+
+
+def for_drive_count(count: int) -> StoragePolicy:
+    """The usual policy for this many drives."""
+    return policy(_BY_COUNT[min(max(count, 1), len(_BY_COUNT)) - 1])
 
 
 def _coded(name: str, needed: int, parity: int) -> StoragePolicy:

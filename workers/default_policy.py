@@ -9,6 +9,9 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import cache
 from typing import Any
+from uuid import UUID
+
+from django.db.models import Q
 
 from buckets import default_policy as service
 from buckets.models import Bucket
@@ -22,10 +25,10 @@ from jobs.models import FAILED, Job
 from jobs.step import Step
 from objects.models import Upload
 from storage_nodes.cluster.inventory import DriveView
-from storage_nodes.cluster.placement import in_group
+from storage_nodes.cluster.placement import in_group, place
 from storage_nodes.cluster.policy_choice import protection
 from storage_nodes.cluster.policy_record import drives_in_service
-from storage_nodes.policy import policy
+from storage_nodes.policy import StoragePolicy, policy
 from workers.context import Context
 from workers.registry import handles
 
@@ -37,6 +40,7 @@ PAGE_VERSIONS = 20_000
 # Re-encoding that nobody asked for takes at most this part of each drive's free space.
 USABLE_FREE = 0.8
 
+_SEEDS = [UUID(int=number) for number in range(32)]
 _IN_USE = "SELECT DISTINCT storage_policy FROM segment WHERE state <> 'dead'"
 _PAGE = """
 SELECT key, rank, storage_class, storage_policy,
@@ -55,7 +59,9 @@ def default_policy(subject: str, cursor: Any, context: Context) -> Iterator[Step
         with suppress(NoSuchBucket):
             service.follow(bucket_id, drives)
         yield Step(done=0, cursor=cursor)
-    scan = _Scan(drives, cursor or {"bucket": "", "after": None, "weaker": {}, "taken": 0})
+    scan = _Scan(
+        drives, cursor or {"bucket": "", "after": None, "weaker": {}, "taken": 0, "queued": 0}
+    )
     changed = Bucket.objects.filter(follows_default=True).exclude(policy_changed=None)
     for done, row in enumerate(changed.filter(name__gte=scan.state["bucket"]).order_by("name")):
         for _ in scan.check(row):
@@ -68,12 +74,14 @@ class _Scan:
     def __init__(self, drives: Sequence[DriveView], state: dict[str, Any]) -> None:
         self.state = state
         self._drives = drives
+        self._is_draining = service.is_draining()
         self._protection = cache(lambda name: protection(drives, policy(name)))
         self._in_use = cache(lambda: [name for (name,) in statements.rows(_IN_USE)])
 
     def check(self, row: Bucket) -> Iterator[None]:
         """Yields after each page of versions."""
-        if Job.objects.filter(family=REENCODE.name, key=row.name).exclude(state=FAILED).exists():
+        of_bucket = Q(key=row.name) | Q(key__startswith=f"{row.name} ")
+        if Job.objects.filter(of_bucket, family=REENCODE.name).exclude(state=FAILED).exists():
             return
         bucket = BucketView.of(row)
         target = bucket.policy_for("")
@@ -89,6 +97,11 @@ class _Scan:
             same.update(policy_changed=None)
 
     def _is_weaker(self, name: str, target: str) -> bool:
+        """Also if a drain leaves too few drives for the one, and enough for the other."""
+        old, new = policy(name), policy(target)
+        count = len(in_group(self._drives, new))
+        if self._is_draining and old.group == new.group and new.width <= count < old.width:
+            return True
         return self._protection(target).exceeds(self._protection(name))
 
     def _read_page(self, bucket: BucketView, target: str, candidates: list[str]) -> bool:
@@ -112,11 +125,13 @@ class _Scan:
         writable = [drive for drive in in_group(self._drives, new) if drive.can_take(0)]
         # No drive takes more than one shard of a segment.
         room = sum(min(USABLE_FREE * one.available_bytes, extra / new.width) for one in writable)
-        if len(writable) < new.width or room < extra * 0.999:
+        queued = self.state["queued"] + sum(self.state["weaker"].values())
+        fits = len(writable) >= new.width and _hosts_can_hold(writable, new, queued)
+        if not fits or room < extra * 0.999:
             log.warning("Too few drives or too little space to re-encode", extra={"bucket": name})
             return
-        self.state["taken"] = extra
-        enqueue(REENCODE, name)
+        self.state |= {"taken": extra, "queued": queued}
+        enqueue(REENCODE, f"{name} from {','.join(sorted(self.state['weaker']))}")
 
     def _has_settled(self, row: Bucket, target: str) -> bool:
         assert row.policy_changed is not None
@@ -125,3 +140,16 @@ class _Scan:
         return clock.now() - row.policy_changed > SETTLE and not any(
             self._is_weaker(name, target) for name in names
         )
+
+
+def _hosts_can_hold(drives: Sequence[DriveView], new: StoragePolicy, size_bytes: int) -> bool:
+    """Whether each host has the capacity for the shards that every segment must put on it."""
+    machines = {drive.id: drive.machine for drive in drives}
+    samples = [Counter(machines[one] for one in place(drives, new, seed)) for seed in _SEEDS]
+    capacity: Counter[object] = Counter()
+    for drive in drives:
+        capacity[drive.machine] += int(drive.size_bytes - (1 - USABLE_FREE) * drive.available_bytes)
+    return all(
+        min(sample[machine] for sample in samples) * size_bytes / new.needed <= capacity[machine]
+        for machine in set(machines.values())
+    )

@@ -101,6 +101,7 @@ def measure() -> None:
     _publish_survey()
     lag_s = statements.rows(ENCODE_LAG)[0][0]
     metrics.encode_lag.set(0.0 if lag_s is None else float(lag_s))
+    metrics.hosts.set(exposure.host_count())
     metrics.journal_tolerance.values = {
         (name,): -1 if spare is None else spare for name, spare in exposure.of_journal().items()
     }

@@ -1,4 +1,4 @@
-"""Copies journal files until they are spread over as many zones, nodes and drives as possible.
+"""Copies journal files until they are spread over as many zones, hosts and drives as possible.
 
 Copies are only added. Surplus ones go when a later snapshot makes their file needless.
 """
@@ -50,14 +50,14 @@ class Spreader:
         return holders
 
     def _next_target(self, kind: str, held: set[int], corrupt: set[int]) -> int | None:
-        """A drive in a new zone if zones are lacking, else on a new node, else any other."""
+        """A drive in a new zone if zones are lacking, else on a new host, else any other."""
         have, best, kept = self._spread_of(held), self._best[kind], self._counted(held)
         unusable = held | corrupt | self._failed
         free = [one for one in self._takers[kind] if one.id not in unusable]
-        zones, nodes = {one.zone for one in kept}, {one.node for one in kept}
+        zones, hosts = {one.zone for one in kept}, {one.machine for one in kept}
         for is_lacking, useful in (
             (have.zones < best.zones, [one for one in free if one.zone not in zones]),
-            (have.nodes < best.nodes, [one for one in free if one.node not in nodes]),
+            (have.hosts < best.hosts, [one for one in free if one.machine not in hosts]),
             (have.drives < best.drives, free),
         ):
             if is_lacking and useful:

@@ -17,7 +17,9 @@ from workers.registry import handles
 
 @handles(REENCODE)
 def reencode(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
-    row = Bucket.objects.filter(name=subject).first()
+    """The subject is a bucket, or `BUCKET from POLICY,...` for only the versions under those."""
+    name, _, only = subject.partition(" from ")
+    row = Bucket.objects.filter(name=name).first()
     if row is None:
         return
     bucket = BucketView.of(row)
@@ -25,7 +27,11 @@ def reencode(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     # If the policies changed since the last step, the versions before the cursor are outdated too.
     position = cursor["position"] if cursor and cursor["policies"] == policies else None
     where = "bucket_id = %s AND NOT is_marker"
-    for step in moving.run(REENCODE, moves.reencode, position, where, bucket.id):
+    values: list[Any] = [bucket.id]
+    if only:
+        where += " AND storage_policy = ANY (%s)"
+        values.append(only.split(","))
+    for step in moving.run(REENCODE, moves.reencode, position, where, *values):
         yield Step(
             done=step.done, total=step.total, cursor={"policies": policies, "position": step.cursor}
         )

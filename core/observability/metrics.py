@@ -160,6 +160,7 @@ decoded_reads = Metric("objstore_decoded_reads_total", COUNTER, "Stripe ranges r
 jobs_done = Metric("objstore_jobs_finished_total", COUNTER, "Job runs by outcome.", "family", "outcome")
 jobs_waiting = Metric("objstore_jobs", STATE, "Jobs by type and state.", "family", "state")
 nodes = Metric("objstore_nodes", STATE, "Nodes with drives that are not removed.", "state")
+hosts = Metric("objstore_hosts", STATE, "Hosts with readable drives. Nodes with the same zone and address are one host.")
 drives = Metric("objstore_drives", STATE, "Drives.", "state")
 drive_size = Metric("objstore_drive_size_bytes", STATE, "Size of a drive that is not removed.", "drive")
 drive_free = Metric("objstore_drive_free_bytes", STATE, "Free bytes of a drive that is not removed.", "drive")

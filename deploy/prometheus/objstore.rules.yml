@@ -192,13 +192,13 @@ groups:
       - alert: ObjstoreJournalAtRisk
         expr: |
           min(objstore_journal_tolerance) < 0
-            or (max(objstore_journal_tolerance{domain="nodes"}) == 0 and max(objstore_nodes{state="up"}) > 1)
+            or (max(objstore_journal_tolerance{domain="nodes"}) == 0 and max(objstore_hosts) > 1)
         for: 15m
         labels: {severity: critical}
         annotations: {summary: "The database could not be rebuilt from the drives, now or after the loss of one node."}
 
       - alert: ObjstoreDataOnOneNode
-        expr: max(objstore_stored_tolerance{domain="nodes"}) == 0 and max(objstore_nodes{state="up"}) > 1 unless max(objstore_nodes{state="down"}) > 0
+        expr: max(objstore_stored_tolerance{domain="nodes"}) == 0 and max(objstore_hosts) > 1 unless max(objstore_nodes{state="down"}) > 0
         for: 6h
         labels: {severity: warning}
         annotations: {summary: "The cluster has several nodes, but some data would not survive the loss of one."}

@@ -96,9 +96,11 @@ def exposed(domain: str) -> tuple[int, list[str]]:
         f"""WITH exposed AS MATERIALIZED ({exposure.EXPOSED[domain]})
         SELECT (SELECT coalesce(sum(size), 0)::bigint FROM exposed), ARRAY(
             SELECT DISTINCT b.name
-              FROM (SELECT version_id FROM extent JOIN exposed x ON x.id = segment_id
+              FROM (SELECT version_id, part_id FROM extent JOIN exposed x ON x.id = segment_id
                      LIMIT {_SAMPLED_EXTENTS}) e
-              JOIN version v ON v.id = e.version_id JOIN bucket b ON b.id = v.bucket_id ORDER BY 1)
+              LEFT JOIN version v ON v.id = e.version_id
+              LEFT JOIN part p ON p.id = e.part_id LEFT JOIN upload u ON u.id = p.upload_id
+              JOIN bucket b ON b.id = coalesce(v.bucket_id, u.bucket_id) ORDER BY 1)
         """,
         nodes=exposure.Topology().nodes,
     )

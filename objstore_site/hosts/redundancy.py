@@ -9,7 +9,7 @@ from core.config import Config
 from objects.models import RemoteCopy
 from objects.services import durability_report
 from objstore_site.hosts.findings import Finding
-from storage_nodes.cluster import default_policy, exposure, policy_record
+from storage_nodes.cluster import default_policy, exposure
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.policy import policy
 
@@ -17,13 +17,14 @@ _NAMED = 10
 _SEE_JOURNAL = "See `objstore jobs list --family journal`, and check that every node takes writes."
 _PROTECT = (
     "Wait for the `repair`, `rebalance` and `reencode` jobs if there are any. Otherwise add drives"
-    " or hosts, or run `objstore tier reencode BUCKET --storage-policy default`."
+    " or hosts, or run `objstore tier reencode BUCKET --storage-policy default`. Parts keep"
+    " their policy until their multipart upload is completed or aborted."
 )
 
 
 def check(config: Config) -> Iterator[Finding]:
     """Findings about the journal, stored data and the policies of future writes."""
-    has_nodes = len({drive.node for drive in policy_record.drives_in_service()}) > 1
+    has_nodes = exposure.host_count() > 1
     yield from _journal(has_nodes)
     if size_and_names := _exposed("drives"):
         yield Finding(f"Data has no redundancy: {size_and_names}.", _PROTECT, "warning")
@@ -53,7 +54,9 @@ def _journal(has_nodes: bool) -> Iterator[Finding]:
 
 def _exposed(domain: str) -> str:
     size_bytes, buckets = durability_report.exposed(domain)
-    return f"{size_text(size_bytes)} in {_listed(buckets)}" if buckets else ""
+    if buckets:
+        return f"{size_text(size_bytes)} in {_listed(buckets)}"
+    return size_text(size_bytes) if size_bytes else ""
 
 
 def _policies() -> Iterator[Finding]:

@@ -138,11 +138,11 @@ def _with(held: list[Candidate], index: int, drive: Candidate) -> list[Candidate
 
 
 def _domains(held: list[Candidate]) -> list[Counter[Any]]:
-    return [Counter(drive.zone for drive in held), Counter(drive.node for drive in held)]
+    return [Counter(getattr(drive, name) for drive in held) for name in ("zone", "machine", "node")]
 
 
 def _excess(held: list[Candidate], rules: StoragePolicy) -> list[int]:
-    """The shards beyond what one zone should hold, then the same for nodes."""
+    """The shards beyond what one zone should hold, then the same for hosts and nodes."""
     cap = rules.zone_cap
     return [sum(max(0, count - cap) for count in domain.values()) for domain in _domains(held)]
 

@@ -14,13 +14,13 @@ from core.errors import (
 from core.wording import counted
 from django_common import statements
 from jobs import control
-from jobs.catalogue import DRAIN
+from jobs.catalogue import DEFAULT_POLICY, DRAIN
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from storage_nodes.cluster import default_policy
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, Node
-from storage_nodes.policy import policy
+from storage_nodes.policy import DEFAULT_GROUP, policy
 from tenants import audit
 
 # SQL over `segment`: those that keep a drive from being empty.
@@ -31,6 +31,11 @@ _NOTICE = timedelta(seconds=2)
 _WIDEST = """
 SELECT storage_policy, max(cardinality(array_remove(drives, 0))) FROM segment
  WHERE state <> 'dead' AND drives && %s::integer[] GROUP BY 1
+"""
+# Whether anything asks for this policy by name, so that its data would not follow the default.
+_IS_CHOSEN = """
+SELECT EXISTS (SELECT FROM bucket WHERE storage_policy = %(name)s AND follows_default IS NOT TRUE)
+    OR EXISTS (SELECT FROM storage_class WHERE storage_policy = %(name)s)
 """
 
 
@@ -51,6 +56,7 @@ def start(drives: Iterable[Drive], *, actor: str) -> list[Job]:
     _require_other_drives(ids)
     chosen.update(draining=True, drained_at=None)
     chosen.filter(state=Drive.State.ACTIVE).update(state=Drive.State.DRAINING)
+    enqueue(DEFAULT_POLICY, detail={"full": True})
     for drive in ids:
         enqueue(DRAIN, drive, run_at=clock.now() + _NOTICE)
         audit.record(actor, "drive.drain", str(drive))
@@ -89,9 +95,11 @@ def _require_other_drives(ids: list[int]) -> None:
     others = Drive.objects.filter(state=Drive.State.ACTIVE, weight__gt=0).exclude(pk__in=ids)
     remaining = Counter(others.values_list("group", flat=True))
     default = policy(default_policy.current())
+    narrows = default_policy.narrows_to(remaining[DEFAULT_GROUP])
     for name, width in [*statements.rows(_WIDEST, ids), (default.name, default.copies_fast)]:
         group = policy(name).group
-        if remaining[group] < width:
+        follows = narrows and group == DEFAULT_GROUP and not statements.one(_IS_CHOSEN, name=name)
+        if remaining[group] < width and not follows:
             raise InvalidRequest(
                 f"Data stored as {name} needs {counted(width, 'drive')}, but only"
                 f" {remaining[group]} would remain in the group {group}. Add drives first."

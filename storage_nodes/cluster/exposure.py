@@ -11,6 +11,7 @@ from core.errors import (
 )
 from django_common import statements
 from jobs import journal_placement
+from storage_nodes.cluster.placement import machine_of
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.tolerance import losses_survived
 from storage_nodes.maintenance.layouts import HOLDS_DATA, NEEDED
@@ -51,8 +52,9 @@ class Topology:
 
     def __init__(self, without: Collection[int] = ()) -> None:
         readable = Drive.objects.filter(node__state=Node.State.UP).exclude(state__in=LOST)
-        rows = list(readable.exclude(pk__in=without).values_list("pk", "node", "node__zone"))
-        # A node is numbered after one of its drives.
+        found = readable.exclude(pk__in=without).values_list("pk", "node__zone", "node__address")
+        rows = [(drive, machine_of(zone, address), zone) for drive, zone, address in found]
+        # The nodes of one host fail together, so they count as one, numbered after a drive.
         numbers = {node: drive for drive, node, _ in rows}
         by_drive = {drive: numbers[node] for drive, node, _ in rows}
         self.nodes = [by_drive.get(drive + 1, 0) for drive in range(max(by_drive, default=1))]
@@ -70,6 +72,11 @@ class Topology:
         """The same for whole copies on these drives."""
         nodes = [self.nodes[drive - 1] for drive in drives if drive <= len(self.nodes)]
         return self.tolerance([node for node in nodes if node], 1)
+
+
+def host_count() -> int:
+    """How many hosts have drives that can be read now."""
+    return len(Topology().zones)
 
 
 def of_journal(topology: Topology | None = None) -> dict[str, int | None]:

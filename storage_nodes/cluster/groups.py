@@ -17,3 +17,8 @@ def existing(text: str) -> str:
     if name != DEFAULT_GROUP and name not in names():
         raise InvalidArgument(f"No drive is in the group {name}. Groups: {', '.join(names())}.")
     return name
+
+
+def size(name: str) -> int:
+    """How many drives the group has."""
+    return Drive.objects.filter(group=name).exclude(state=Drive.State.REMOVED).count()

@@ -19,6 +19,7 @@ import psycopg
 from core.config import Config, Nodes
 from core.db.pools import MISC, Lanes
 from core.errors import DriveGone, StoreError
+from storage_nodes.cluster.placement import machine_of
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey, load
@@ -67,6 +68,11 @@ class DriveView:
     def available_bytes(self) -> int:
         """The node purges its trash for a write that needs the space."""
         return self.free_bytes + self.trash_bytes
+
+    @property
+    def machine(self) -> tuple[int, str]:
+        """The host, as far as its zone and address tell."""
+        return machine_of(self.zone, self.address)
 
     @property
     def disk(self) -> tuple[str, int]:

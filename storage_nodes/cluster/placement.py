@@ -7,7 +7,7 @@ weight, a new drive takes only what it now wins, and a drive that leaves moves o
 
 Only drives of the policy's group are used, and two shards of a segment never share a drive. A zone
 gets more than `policy.zone_cap` shards only when there are too few zones. Within that limit, shards
-are spread evenly over nodes.
+are spread evenly over hosts, and then over their nodes.
 
 Here: pure arithmetic. Not here: which drives are healthy (the caller gives those), moving bytes.
 """
@@ -35,6 +35,10 @@ class Candidate(Protocol):
     def node(self) -> object: ...
 
     @property
+    def machine(self) -> object:
+        """The host: several nodes may run on one."""
+
+    @property
     def group(self) -> str: ...
 
     @property
@@ -50,17 +54,22 @@ class Candidate(Protocol):
 Drive = TypeVar("Drive", bound=Candidate)
 
 
+def machine_of(zone: int, address: str) -> tuple[int, str]:
+    """Nodes at one address share a host, unless their zones say that they stand for several."""
+    return zone, address.rpartition(":")[0]
+
+
 class Spread(NamedTuple):
-    """Over how many zones, nodes and drives the copies of something are spread."""
+    """Over how many zones, hosts and drives the copies of something are spread."""
 
     zones: int
-    nodes: int
+    hosts: int
     drives: int
 
     @classmethod
     def of(cls, drives: Collection[Candidate]) -> "Spread":
-        zones, nodes = {one.zone for one in drives}, {one.node for one in drives}
-        return cls(len(zones), len(nodes), len(drives))
+        zones, hosts = {one.zone for one in drives}, {one.machine for one in drives}
+        return cls(len(zones), len(hosts), len(drives))
 
     def covers(self, other: "Spread") -> bool:
         """Whether it is at least as wide in every respect."""
@@ -125,13 +134,18 @@ def _choose(
     ranked: Sequence[Candidate], count: int, zone_cap: int, kept: Sequence[Candidate]
 ) -> list[int]:
     zones = Counter(drive.zone for drive in kept)
+    hosts = Counter(drive.machine for drive in kept)
     nodes = Counter(drive.node for drive in kept)
     waiting = list(ranked)
     chosen: list[int] = []
     while waiting and len(chosen) < count:
-        crowding = [(max(zones[one.zone] + 1, zone_cap), nodes[one.node]) for one in waiting]
+        crowding = [
+            (max(zones[one.zone] + 1, zone_cap), hosts[one.machine], nodes[one.node])
+            for one in waiting
+        ]
         drive = waiting.pop(crowding.index(min(crowding)))
         zones[drive.zone] += 1
+        hosts[drive.machine] += 1
         nodes[drive.node] += 1
         chosen.append(drive.id)
     return chosen

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import NamedTuple
-from urllib.parse import urlsplit
 
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.tolerance import losses_by_unit
-from storage_nodes.policy import StoragePolicy, policy
+from storage_nodes.policy import StoragePolicy, for_drive_count, policy
 
-# By number of drives; more than nine keep the last.
-_BY_COUNT = ("rep-1", "rep-2", "rep-3", "ec-2-2", "ec-3-2", "ec-4-2", "ec-4-3", "ec-5-3", "ec-6-3")
-# Tried in this order when that one would not survive a host: roughly by the space they take.
+# Tried in this order when the usual policy would not survive a host: roughly by space taken.
 _ALTERNATIVES = ("ec-4-2", "ec-5-3", "ec-4-3", "ec-3-2", "ec-3-3", "ec-2-2", "rep-3")
 
 
@@ -32,19 +29,14 @@ class Protection(NamedTuple):
 
 def protection(drives: Sequence[DriveView], chosen: StoragePolicy) -> Protection:
     """What data under this policy survives once it is at rest on these drives."""
-    units = (_host, lambda drive: drive.zone, lambda drive: drive.id)
+    units = (lambda drive: drive.machine, lambda drive: drive.zone, lambda drive: drive.id)
     return Protection(*losses_by_unit(drives, chosen, units))
 
 
 def best_for(drives: Sequence[DriveView]) -> StoragePolicy:
     """The policy for this number of drives, or the cheapest other one that survives a host."""
-    usual = policy(_BY_COUNT[min(max(len(drives), 1), len(_BY_COUNT)) - 1])
-    if len({_host(drive) for drive in drives}) < 2:
+    usual = for_drive_count(len(drives))
+    if len({drive.machine for drive in drives}) < 2:
         return usual
     fitting = (one for one in (usual, *map(policy, _ALTERNATIVES)) if one.width <= len(drives))
     return next((one for one in fitting if protection(drives, one).hosts > 0), usual)
-
-
-def _host(drive: DriveView) -> tuple[int, str | None]:
-    """Nodes at one address share a host, unless their zones say that they stand for several."""
-    return drive.zone, urlsplit(drive.address).hostname

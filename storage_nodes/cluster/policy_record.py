@@ -35,8 +35,11 @@ def choose(*, actor: str) -> None:
 
 def record(name: str, source: str, drives: Sequence[DriveView], *, actor: str) -> None:
     """Store the policy, who chose it and for which drives. A new policy or source is audited."""
-    is_same = DefaultPolicy.objects.filter(policy=name, source=source).exists()
+    old = DefaultPolicy.objects.first()
+    is_same = old is not None and (old.policy, old.source) == (name, source)
     row = {"policy": name, "source": source, "topology": topology(drives)}
+    if old is not None and old.policy != name:
+        row["first_policy"] = old.first_policy or old.policy
     DefaultPolicy.objects.update_or_create(pk=1, defaults=row)
     if not is_same:
         audit.record(actor, _ACTION, _SUBJECT, policy=name, source=source, drives=len(drives))

@@ -5,6 +5,7 @@ Not here: what was written before (`redundancy`), the metadata's own tolerance.
 
 Losing a drive, a node, a zone or a physical disk loses all shards on it. Two drives on one file
 system are one disk, whatever they are called: the answer for disks is the honest one.
+Likewise, the nodes of one host count as one node.
 """
 
 from collections import Counter
@@ -57,7 +58,7 @@ def tolerance(drives: Sequence[Placed], policy: StoragePolicy) -> Tolerance:
     now = _layout_now(drives, policy)
     units: dict[str, Callable[[Placed], Hashable]] = {
         "drives": lambda drive: drive.id,
-        "nodes": lambda drive: drive.node,
+        "nodes": lambda drive: drive.machine,
         "zones": lambda drive: drive.zone,
         "disks": lambda drive: drive.disk,
     }

@@ -24,6 +24,15 @@ class Migration(migrations.Migration):
         ),
         migrations.AddField(
             model_name="defaultpolicy",
+            name="first_policy",
+            field=models.TextField(
+                blank=True,
+                db_default="",
+                help_text="The policy before it first changed; empty until then",
+            ),
+        ),
+        migrations.AddField(
+            model_name="defaultpolicy",
             name="topology",
             field=django.contrib.postgres.fields.ArrayField(
                 base_field=models.TextField(),

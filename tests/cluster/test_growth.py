@@ -51,6 +51,8 @@ def hosts(drive_counts):
         ((1, 1, 1), "rep-3"),
         pytest.param((3, 3, 3), "ec-6-3", marks=extended),
         pytest.param((4, 4, 4), "ec-6-3", marks=extended),
+        # No drive paths: three nodes of four directories.
+        pytest.param((0, 3, 3), "ec-6-3", marks=extended),
         pytest.param((1, 3, 4), "ec-4-3", marks=extended),
         pytest.param((4, 3, 1), "ec-4-3", marks=extended),
     ],
@@ -62,7 +64,7 @@ def test_the_first_host_is_destroyed_once_status_allows_it(hosts, policy, databa
     first.run_command += map(str, first.drives)
     first.start()
     is_warned = "is on the system disk" in (first.home / "runner.log").read_text()
-    assert is_warned == (first.folder.stat().st_dev == os.stat("/").st_dev)
+    assert is_warned == any(drive.stat().st_dev == os.stat("/").st_dev for drive in first.drives)
     s3, access, written = patient_client(first), first.access, {}
     s3.create_bucket(Bucket="grown")
     s3.put_bucket_versioning(Bucket="grown", VersioningConfiguration={"Status": "Enabled"})

@@ -12,11 +12,11 @@ from buckets.models import Bucket
 from core import clock
 from core.config import config, override
 from jobs.models import Job
-from objects.models import Version
+from objects.models import Extent, Version
 from objstore_site.hosts import redundancy
 from storage_nodes.cluster import default_policy as stored
 from storage_nodes.cluster import policy_record
-from storage_nodes.models import DefaultPolicy, Drive, Node, Zone
+from storage_nodes.models import DefaultPolicy, Drive, Node, Segment, Zone
 from tenants.models import Tenant
 from tests.support.commands import run, run_json
 from tests.support.work import perform
@@ -66,7 +66,13 @@ def policy_of(bucket):
 
 
 def reencoding():
-    return set(Job.objects.filter(family="reencode").values_list("subject", flat=True))
+    return {one.subject.split()[0] for one in Job.objects.filter(family="reencode")}
+
+
+def run_reencoding():
+    for one in Job.objects.filter(family="reencode"):
+        perform(reencode, one.subject)
+        one.delete()
 
 
 def test_a_bucket_and_its_data_follow_a_growing_cluster(api, versioned, monkeypatch):
@@ -87,16 +93,20 @@ def test_a_bucket_and_its_data_follow_a_growing_cluster(api, versioned, monkeypa
     }
     assert [policy_of(one) for one in (versioned, empty, own)] == ["rep-3", "rep-3", "rep-1"]
     assert reencoding() == {versioned}
-    perform(reencode, versioned)
+    run_reencoding()
     versions = Version.objects.filter(bucket__name=versioned, key="c")
     assert [one.storage_policy for one in versions] == ["rep-3", "rep-3"]
     assert api.s3("GET", f"/{versioned}/c").body == b"new"
 
 
 def test_data_is_not_reencoded_to_a_policy_that_survives_fewer_hosts(api):
-    grow(3, 3)
-    run("cluster", "default-policy", "rep-3")
     bucket = api.new_bucket()
+    api.s3("PUT", f"/{bucket}/weak", b"one copy")
+    add_host(3)
+    add_host(3)
+    run("cluster", "default-policy", "rep-3")
+    perform(job.default_policy)
+    Job.objects.all().delete()
     api.s3("PUT", f"/{bucket}/key", b"three copies")
     Drive.objects.create(id=20, uuid=uuid4(), node=Node.objects.get(name="host-1"))
     Drive.objects.create(id=21, uuid=uuid4(), node=Node.objects.get(name="host-1"))
@@ -105,7 +115,38 @@ def test_data_is_not_reencoded_to_a_policy_that_survives_fewer_hosts(api):
     run("cluster", "default-policy", "auto")
     perform(job.default_policy)
 
-    assert (policy_of(bucket), reencoding()) == ("ec-6-3", set())
+    run_reencoding()
+    versions = Version.objects.filter(bucket__name=bucket).values_list("key", "storage_policy")
+    assert dict(versions) == {"weak": "ec-6-3", "key": "rep-3"}
+
+
+def test_a_disk_is_swapped_by_adding_one_and_draining_the_other(api, bucket):
+    api.s3("PUT", f"/{bucket}/key", b"kept")
+    grow(1)
+    run_reencoding()
+    assert policy_of(bucket) == "rep-2-1-2"
+
+    Segment.objects.exclude(storage_policy="rep-2-1-2").update(drives=[7, 8, 9])
+    run("drive", "drain", "1")
+    perform(job.default_policy)
+    run_reencoding()
+
+    assert (stored.current(), Version.objects.get(bucket__name=bucket).storage_policy) == (
+        "rep-1",
+        "rep-1",
+    )
+    with pytest.raises(CommandError, match="Add drives first"):
+        run("drive", "drain", "2")
+
+
+def test_reencoding_waits_while_a_host_is_too_small_for_its_share(api, bucket):
+    api.s3("PUT", f"/{bucket}/key", bytes(100_000))
+    add_host(5)
+    Drive.objects.filter(pk=1).update(size_bytes=50_000, free_bytes=50_000)
+
+    perform(job.default_policy)
+
+    assert (policy_of(bucket), reencoding()) == ("rep-3", set())
 
 
 def test_an_upload_that_completes_late_under_the_old_policy_is_reencoded(api, s3, bucket):
@@ -121,8 +162,7 @@ def test_an_upload_that_completes_late_under_the_old_policy_is_reencoded(api, s3
     perform(job.default_policy)
     assert reencoding() == {bucket}
 
-    perform(reencode, bucket)
-    Job.objects.all().delete()
+    run_reencoding()
     perform(job.default_policy)
     assert (Bucket.objects.get(name=bucket).policy_changed, reencoding()) == (None, set())
 
@@ -195,6 +235,7 @@ def test_a_bucket_on_a_small_drive_group_keeps_a_policy_that_it_can_write(api, b
     grow(1, 1)
 
     assert (stored.current(), policy_of(bucket)) == ("rep-3", "rep-1")
+    assert policy_of(api.new_bucket()) == "rep-1"
 
 
 def test_buckets_of_an_earlier_release_follow_unless_their_policy_was_set(api):
@@ -223,14 +264,18 @@ def test_saving_a_buckets_storage_settings_ends_following_only_with_a_new_policy
     assert save(storage_policy="default") == ("rep-1", True)
 
 
-def test_doctor_names_data_and_buckets_that_one_failure_would_take(api, bucket):
+def test_doctor_names_data_and_buckets_that_one_failure_would_take(api, s3, bucket):
     def problems():
         return {one.problem.partition(":")[0]: one.problem for one in redundancy.check(config())}
 
     # The segments of this site are on drives 1, 2 and 3, of which only the first exists so far.
-    Version.objects.all().delete()
+    Extent.objects.all().delete()
     api.s3("PUT", f"/{bucket}/key", b"one copy")
     assert bucket in problems()["Data has no redundancy"]
+    target = {"Bucket": api.new_bucket(), "Key": "unfinished"}
+    upload = s3.create_multipart_upload(**target)["UploadId"]
+    s3.upload_part(**target, UploadId=upload, PartNumber=1, Body=b"part")
+    assert target["Bucket"] in problems()["Data has no redundancy"]
     assert "New buckets get rep-1, which has no redundancy." in problems()
 
     for number in (2, 3):

@@ -35,6 +35,10 @@ class MemoryDrive:
     def node(self) -> object:
         return self.host or self.id
 
+    @property
+    def machine(self) -> object:
+        return self.node
+
 
 class GatedFile:
     """A file whose durable writes wait while the store's gate is closed."""

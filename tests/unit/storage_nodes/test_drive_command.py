@@ -178,7 +178,11 @@ def test_maintenance_commands_queue_their_jobs(three_zones):
     run("drive", "scrub", three_zones[0].path)
     run("cluster", "reclaim", "--no-wait")
 
-    assert sorted(Job.objects.values_list("family", flat=True)) == ["reclaim", "scrub"]
+    assert sorted(Job.objects.values_list("family", flat=True)) == [
+        "default_policy",
+        "reclaim",
+        "scrub",
+    ]
     assert "stay readable" in run("durability", "what-if", "--node", "node-1", "node-2")
     assert run_json("durability", "cluster")["levels"] == []
 

@@ -87,3 +87,11 @@ def test_nodes_at_one_address_and_in_one_zone_are_one_host():
 )
 def test_more_protection_means_a_host_is_survived_or_nothing_is_given_up(one, other, exceeds):
     assert Protection(*one).exceeds(Protection(*other)) == exceeds
+
+
+def test_a_host_with_three_nodes_gets_no_more_shards_than_the_others_in_its_zone():
+    drives = drives_of(
+        4, 4, 4, 4, 4, zone=lambda node: 0, address=lambda node: f"10.0.0.{max(node, 2)}"
+    )
+
+    assert protection(drives, policy("ec-6-3")).hosts == 1

@@ -7,6 +7,7 @@ import pytest
 from core.observability import metrics
 from dashboard import attention
 from django_common import statements
+from storage_nodes.models import Node
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json
 from workers import gauges
@@ -80,3 +81,11 @@ def test_a_well_placed_open_pack_counts_as_three_copies(spread):
     assert (found["tolerance"]["drives"], found["tolerance"]["nodes"]) == (3, 1)
     assert found["stored"]["tolerance"] == {"drives": 2, "nodes": 1, "zones": 1}
     assert found["segments"]["spare_drives"] == 2
+
+
+def test_the_nodes_of_one_host_count_as_one(spread):
+    record_journal(spread[::3])
+    Node.objects.update(zone=spread[0].node.zone)
+
+    assert survived_nodes() == (0, 0)
+    assert run_json("durability", "cluster")["journal"]["nodes"] == 0

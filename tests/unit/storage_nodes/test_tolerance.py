@@ -25,6 +25,10 @@ class Placed:
     size_bytes: int = 1 << 30
     free_bytes: int = 1 << 30
 
+    @property
+    def machine(self) -> int:
+        return self.node
+
 
 def cluster(zones: int, drives: int, *, shared_disk: bool = False) -> list[Placed]:
     """`drives` in each zone, one node per zone."""
