@@ -34,8 +34,8 @@ from objects.store import Store
 from replication import protection, receive
 from replication.manifest import Manifest, Progress
 
-# No S3 request can give an upload this header, or a part an ETag with this ending.
-_HEADER, _ETAG_SUFFIX = "x-objstore-staged", "-staged"
+# No S3 request can give a part an ETag with this ending.
+_ETAG_SUFFIX = "-staged"
 _WINDOW_BYTES = 4 << 20
 
 _FIND = """
@@ -107,7 +107,7 @@ class Staging:
 
     async def load(self) -> None:
         lanes, where = self._store.lanes, (self._bucket.id, self._key)
-        row = await lanes.fetch_one(MISC, _FIND, (*where, _HEADER, self._name))
+        row = await lanes.fetch_one(MISC, _FIND, (*where, multipart.STAGED_HEADER, self._name))
         self._upload = await queries.upload(lanes, row[0], *where) if row else None
         self._pieces = await lanes.fetch(MISC, _PIECES, (row[0], f"%{_ETAG_SUFFIX}")) if row else []
 
@@ -151,7 +151,7 @@ class Staging:
         kept = ("bucket_id", "key", "storage_class", "storage_policy")
         body: dict[str, Any] = {name: version.body[name] for name in kept} | {
             "id": new_id(),
-            "headers": {_HEADER: self._name},
+            "headers": {multipart.STAGED_HEADER: self._name},
             "metadata": {},
             "tags": {},
             "lock_hold": False,

@@ -56,6 +56,8 @@ COMPLETED = failpoints.declare(
 ABORTING = failpoints.declare(
     "abort.before_commit", point="C16", doc="An Abort was asked for, nothing is committed."
 )
+# Marks an upload that holds the pieces of a large replica or import. No S3 request can set it.
+STAGED_HEADER = "x-objstore-staged"
 _ATTEMPTS = 5
 _MANY = 500  # parts
 
@@ -203,6 +205,8 @@ async def complete(
             store.lanes, wire.upload_id(upload_id), [part.number for part in parts]
         )
         upload = await _upload(store, found, key, upload_id)
+        if STAGED_HEADER in upload.headers:
+            raise InvalidRequest("This upload belongs to a replica or import, which completes it.")
         data_keys.check_customer_key(upload.envelope, customer_key)
         if upload.state == "completed":
             return await _answer_again(store, upload, parts)

@@ -11,6 +11,7 @@ from datetime import timedelta
 
 import msgspec
 import pytest
+from botocore.exceptions import ClientError
 from django.db.models import F
 
 from core.errors import InvalidRequest
@@ -297,3 +298,19 @@ def test_adding_a_remote_gives_up_on_an_answer_without_end(site, monkeypatch, ho
     with serving(None) as front, pytest.raises(InvalidRequest, match=r"not answer|too long"):
         front.answer = lambda _: how(front)
         remotes.add("slow", endpoint=front.url, access_key="a", secret_key="b", actor="test")
+
+
+def test_a_client_cannot_complete_the_pieces_of_a_replica(
+    s3, versioned, target, front, small_parts
+):
+    s3.put_object(Bucket=versioned, Key="k", Body=LARGE, Tagging="secret=yes")
+    run_until(replicate, the_link(), has_sent(2))
+    where = {"Bucket": target, "Key": "k", "UploadId": staged(target).get().id.hex}
+    parts = [
+        {"PartNumber": one["PartNumber"], "ETag": one["ETag"]}
+        for one in s3.list_parts(**where)["Parts"]
+    ]
+    with pytest.raises(ClientError, match="replica or import"):
+        s3.complete_multipart_upload(**where, MultipartUpload={"Parts": parts})
+    run(versioned)
+    assert [(one.size, one.tags) for one in versions(target)] == [(len(LARGE), {"secret": "yes"})]
