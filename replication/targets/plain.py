@@ -165,12 +165,8 @@ class PlainTarget(Target):
         if not similar:
             return None
         known = await self._ids_of_others(None, [one.id for one in similar])
-        etag = await upload.expected_etag(manifest)
         for one in similar:
-            if one.id not in known and (
-                etag in ("", one.etag)
-                or await plain_versions.has_opaque_etag(self._http, transfer.key, one)
-            ):
+            if one.id not in known and (one.is_marker or await upload.is_copy(manifest, one)):
                 return one.id
         return None
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import base64
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import aclosing, suppress
+from functools import partial
 from html import escape
 from urllib.parse import quote, urlencode
 
@@ -22,8 +23,9 @@ from replication.changes import Change
 from replication.errors import Refused
 from replication.manifest import Manifest
 from replication.pump import piece_bytes, size_class
-from replication.targets import plain_protection
+from replication.targets import plain_protection, plain_versions
 from replication.targets.http import RemoteBucket, xml_value
+from replication.targets.plain_versions import Listed
 
 # S3 documents that completing an upload can take several minutes.
 _COMPLETE_S = 600.0
@@ -61,13 +63,20 @@ class PlainUpload:
         remote_id = answer.get("x-amz-version-id", "null")
         return "" if remote_id == "null" else remote_id
 
-    async def expected_etag(self, manifest: Manifest | None) -> str:
-        """The ETag that the version has at a server that uses MD5; empty if it is unknown."""
-        if self._transfer.etag or manifest is None or manifest.is_marker:
-            return self._transfer.etag
-        if size_class(manifest.size) == "large":
-            return ""
-        return (await self._digest(manifest, 0, manifest.size))[0].hex()
+    async def is_copy(self, manifest: Manifest | None, listed: Listed) -> bool:
+        """Whether a listed version of the same size has our bytes. False if that is unknown."""
+        ours = {self._transfer.etag} - {""}
+        if manifest is not None and listed.etag not in ours:
+            ours.add(await _etag(manifest.size, partial(self._md5, manifest)))
+        if listed.etag in ours:
+            return True
+        if not (ours and await plain_versions.has_opaque_etag(self._http, self._key, listed)):
+            return False
+        try:
+            theirs = partial(plain_versions.md5_of, self._http, self._key, listed)
+            return await _etag(listed.size, theirs) in ours
+        except (Refused, NoSuchKey):
+            return False
 
     async def abort(self) -> None:
         """Drop the parts that were sent. A key that may not do so leaves them to lifecycle."""
@@ -119,6 +128,9 @@ class PlainUpload:
         if not xml_value(result, "ETag"):
             raise Refused("The remote did not confirm that the upload is complete.")
         return answer
+
+    async def _md5(self, manifest: Manifest, part: range) -> str:
+        return (await self._digest(manifest, part.start, part.stop))[0].hex()
 
     async def _digest(
         self, manifest: Manifest, start: int, stop: int
@@ -180,6 +192,14 @@ class PlainUpload:
         etags = orjson.dumps(one.part_etags or []).decode()
         given = (one.attempted_at, one.etag, one.upload_id, etags, one.id)
         await self._change.store.lanes.fetch(MISC, _SAVE, given, writes=True)
+
+
+async def _etag(size_bytes: int, md5_of: Callable[[range], Awaitable[str]]) -> str:
+    """The ETag that these bytes get from a server that uses MD5, if `PlainUpload` sends them."""
+    whole, step = range(size_bytes), piece_bytes(size_bytes)
+    if size_class(size_bytes) != "large":
+        return await md5_of(whole)
+    return multipart_etag([await md5_of(whole[start:][:step]) for start in whole[::step]])
 
 
 def _headers(manifest: Manifest) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
@@ -17,6 +18,8 @@ from replication.targets.http import RemoteBucket
 # Servers round times to seconds, and the clocks of their machines differ a little.
 _SLACK = timedelta(seconds=5)
 _PAGE = 1000
+# The longest answer that `RemoteBucket` accepts.
+_RANGE_BYTES = 1 << 20
 
 
 class Listed(NamedTuple):
@@ -69,6 +72,15 @@ async def has_opaque_etag(http: RemoteBucket, key: str, version: Listed) -> bool
     except (Refused, NoSuchKey):
         return False
     return "x-amz-server-side-encryption" in headers
+
+
+async def md5_of(http: RemoteBucket, key: str, version: Listed, part: range) -> str:
+    """Read a range of a version back, and return its MD5."""
+    md5 = hashlib.md5(usedforsecurity=False)
+    for start in part[::_RANGE_BYTES]:
+        headers = {"range": f"bytes={start}-{min(start + _RANGE_BYTES, part.stop) - 1}"}
+        md5.update((await http.request("GET", key, {"versionId": version.id}, headers))[1])
+    return md5.hexdigest()
 
 
 async def _list(http: RemoteBucket, key: str) -> tuple[Mapping[str, str], list[Listed], bool]:

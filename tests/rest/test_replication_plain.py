@@ -3,6 +3,8 @@
 import base64
 import hashlib
 import random
+import re
+from functools import partial
 
 import pytest
 
@@ -285,3 +287,40 @@ def test_the_parts_of_a_deleted_version_are_dropped(pair):
     pair.delete(VersionId=version)
     pair.run()
     assert "Uploads" not in pair.minio.list_multipart_uploads(Bucket=pair.bucket, Prefix=KEY)
+
+
+def with_opaque_etags(front, call):
+    """Answer as a server does whose ETags are no MD5, because a KMS key encrypts its objects."""
+    status, headers, body = front.forward(call)
+    if "versions" in call.query:
+        body = re.sub(rb"[0-9a-f]{4}(?=[0-9a-f]{28}(-\d+)?(&#34;|&quot;|\")</ETag>)", b"0000", body)
+    return status, headers | {"x-amz-server-side-encryption": "aws:kms"}, body
+
+
+@pytest.mark.parametrize("body", [b"ours", LARGE], ids=["small", "large"])
+@pytest.mark.parametrize("has_arrived", [False, True])
+def test_only_the_same_bytes_count_as_a_lost_request_at_a_server_that_encrypts(
+    pair, body, has_arrived
+):
+    pair.link()
+    pair.put(body)
+    pair.front.misbehave(creates_version, pair.front.lose_answer if has_arrived else lambda _: None)
+    pair.run()
+    if not has_arrived:
+        pair.minio.put_object(**pair.where, Body=bytes(len(body)))
+    pair.front.answer = partial(with_opaque_etags, pair.front)
+    pair.run()
+    assert [one == body for one in pair.there()] == ([True] if has_arrived else [False, True])
+    assert pair.statuses() == ["COMPLETED"]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_after_a_rebuild_another_object_of_the_same_size_is_not_taken_for_ours(pair, is_deleted):
+    pair.link()
+    version = pair.put(LARGE)
+    pair.minio.put_object(**pair.where, Body=bytes(len(LARGE)))
+    if is_deleted:
+        pair.delete(VersionId=version)
+    FeedCursor.objects.filter(name=backlog.CONSUMER).delete()
+    pair.run()
+    assert [one == LARGE for one in pair.there()] == ([False] if is_deleted else [False, True])
