@@ -36,6 +36,7 @@ _LOCK_KEYS = """
         SELECT lock_key(bucket_id, key) AS id FROM version WHERE id = ANY (%s)
         UNION SELECT lock_key(%s, key) FROM unnest(%s::text[]) key ORDER BY 1) keys
 """
+_LOCK_BUCKET = "SELECT pg_advisory_xact_lock_shared(high, low) FROM lock_bucket(%s)"
 _AMEND_AGAIN = """
     SELECT adopt_version(v), (SELECT count(queue_transfer(link_id, 'amend', v, false))
                                 FROM wanted_links(v, v.tags) WHERE NOT is_tracked)
@@ -105,15 +106,15 @@ def fill() -> tuple[int, bool]:
     return len(amended) + len(deletes), batch.has_more
 
 
-def lock_keys(
-    version_ids: Collection[UUID], bucket_id: UUID | None = None, keys: Collection[str] = ()
-) -> None:
-    """Lock the keys of these versions, and these keys of a bucket. Call it first in a transaction.
+def lock_keys(version_ids: Collection[UUID], bucket_id: UUID, keys: Collection[str] = ()) -> None:
+    """Lock these keys of a bucket, and those of these versions. Call it first in a transaction.
 
-    The feed orders a key's changes by when they got the lock, and so does the backlog.
+    The feed orders a key's changes by when they got the lock, and so does the backlog. The bucket's
+    shared lock keeps out edits of its rules, and large batches, which lock no single key.
     """
     statements.changed("SET LOCAL enable_seqscan = off; SET LOCAL jit = off")
     statements.rows(_LOCK_KEYS, list(version_ids), bucket_id, list(keys))
+    statements.rows(_LOCK_BUCKET, bucket_id)
 
 
 def set_status(version_ids: Collection[UUID]) -> None:

@@ -154,7 +154,7 @@ class Comparison:
     @transaction.atomic
     def _queue(self) -> None:
         ids, link = [UUID(entry.id) for entry in self._needed], self._link
-        backlog.lock_keys(ids)
+        backlog.lock_keys(ids, link.bucket_id)
         keys = {entry.key for entry in self._needed}
         link.transfer_set.filter(key__in=keys).exclude(retry_at=None).update(retry_at=None)
         for entry, action in self._needed.items():

@@ -24,7 +24,6 @@ _VERSIONS = """
     SELECT id, key, rank FROM version WHERE bucket_id = %s AND key = ANY (%s) AND rank < %s
      ORDER BY key, rank DESC LIMIT %s
 """
-_LOCK_BUCKET = "SELECT pg_advisory_xact_lock_shared(high, low) FROM lock_bucket(%s)"
 _RESYNC = "SELECT resync_version(id, %s::uuid[]) FROM unnest(%s::uuid[]) id"
 
 
@@ -39,8 +38,7 @@ def step(request: Resync, key: str, rank: int) -> tuple[str, int] | None:
     if not rows:
         return None
     ids = [row[0] for row in rows]
-    backlog.lock_keys(ids)
-    statements.rows(_LOCK_BUCKET, bucket_id)  # the rules and links stay as they are
+    backlog.lock_keys(ids, bucket_id)
     backfill = [
         link.id
         for link in Link.objects.filter(bucket_id=bucket_id).defer("report")

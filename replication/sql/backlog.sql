@@ -123,8 +123,12 @@ BEGIN
         PERFORM adopt_version(OLD);
     END IF;
     IF current_origin() <> 'replication' THEN
-        PERFORM queue_transfer(s.link_id, 'amend', NEW, false) FROM replication_selection s
-        WHERE s.version_id = NEW.id AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0);
+        PERFORM queue_transfer(link_id, 'amend', NEW, false) FROM (
+            SELECT s.link_id FROM replication_selection s
+            WHERE s.version_id = NEW.id AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0)
+            -- It may have been sent before the rules were removed and set again. An amend creates nothing.
+            UNION SELECT link_id FROM wanted_links(OLD, OLD.tags) WHERE is_tracked
+            UNION SELECT link_id FROM wanted_links(NEW, NEW.tags) WHERE is_tracked) links;
     END IF;
     RETURN NULL;
 END
@@ -169,7 +173,8 @@ BEGIN
         RETURN;
     END IF;
     SELECT CASE WHEN max(attempts) >= 3 THEN 'FAILED' WHEN count(*) > 0 THEN 'PENDING' END INTO status
-    FROM replication_transfer WHERE version_id = v.id AND action <> 'delete';
+    FROM replication_transfer t WHERE version_id = v.id AND action <> 'delete' AND (action <> 'amend' OR EXISTS (
+        SELECT FROM replication_selection s WHERE s.version_id = v.id AND s.link_id = t.link_id OFFSET 0));
     IF status IS NULL AND (v.replication = 'COMPLETED' OR EXISTS (
         SELECT FROM replication_selection s WHERE s.version_id = v.id
            AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0))) THEN

@@ -1,9 +1,10 @@
 """What is sent and what is not: rule edits, resyncs, deletes at the destination, and upgrades."""
 
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 
 from buckets import control
 from core import clock
@@ -301,3 +302,37 @@ def test_a_link_of_an_earlier_release_is_adopted(api, s3, versioned, target, is_
     ]
     assert Link.objects.get().is_tracked
     assert verify(versioned) == {"missing": 1}
+
+
+def test_changes_follow_a_replica_after_the_rules_were_removed_and_set_again(
+    api, s3, versioned, target
+):
+    link(api, versioned, (target, {}))
+    put(s3, versioned, "sent")
+    run(versioned)
+    api.delete(f"buckets/{versioned}/replication", expect=204)
+    put(s3, versioned, "unsent")
+    link(api, versioned, (target, {}))
+    run(versioned)
+    for key in ("sent", "unsent"):
+        retag(s3, versioned, "1", key)
+    run(versioned)
+    assert list(versions(target).values_list("key", "tags")) == [("sent", {"t": "1"})]
+    assert column(versioned, "replication") == ["COMPLETED", None]
+
+
+@pytest.mark.parametrize("text", ["\0", "\ud800"])
+def test_rules_that_the_triggers_could_not_read_are_refused(api, versioned, target, text):
+    for rule in ({"id": text}, {"prefix": text}, {"tags": {"t": text}}, {"tags": {text: "1"}}):
+        link(api, versioned, (target, rule), expect=400)
+
+
+def test_the_sender_keeps_out_a_batch_that_locks_the_whole_bucket(api, s3, versioned, target):
+    """A batch of more than 256 rows takes no key's lock, and its triggers update the backlog."""
+    bucket_id = control.get(versioned).id
+    with transaction.atomic(), closing(connection.copy()) as other, other.cursor() as cursor:
+        backlog.lock_keys((), bucket_id, ["k"])
+        cursor.execute(
+            "SELECT pg_try_advisory_xact_lock(high, low) FROM lock_bucket(%s)", [bucket_id]
+        )
+        assert cursor.fetchone() == (False,)
