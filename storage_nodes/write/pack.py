@@ -112,6 +112,11 @@ class Pack:
         return lengths
 
     @property
+    def holders(self) -> list[int]:
+        """The drives that have a copy: those of `drives` on which it could be created."""
+        return [copy.drive_id for copy in self._copies]
+
+    @property
     def used(self) -> int:
         """Bytes of the address space given out."""
         return self._tail + self._reserved

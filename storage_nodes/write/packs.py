@@ -179,7 +179,7 @@ class Packs:
         """Seal packs that span fewer zones, nodes or drives than a new one would."""
         healthy = in_group(self._fleet.healthy(), lane.staged)
         for pack in (lane.spare, lane.pack):
-            if pack is not None and _could_spread(pack.drives, healthy, lane, pack.segment_id):
+            if pack is not None and _could_spread(pack.holders, healthy, lane, pack.segment_id):
                 pack.close("placement")
 
     async def close(self) -> None:
@@ -249,9 +249,10 @@ class Packs:
             created = sum(file is not None for file in files)
             if created == wanted or (attempt == ATTEMPTS and created >= quorum):
                 placed = list(zip(chosen, files, strict=True))
-                if _could_spread(chosen, healthy, lane, segment_id):
+                pack = self._begin(segment_id, policy_name, staged, placed)
+                if _could_spread(pack.holders, healthy, lane, segment_id):
                     lane.keep_until = clock.monotonic() + PLACEMENT_RETRY_S
-                return self._begin(segment_id, policy_name, staged, placed)
+                return pack
             await self._forget(segment_id, files)
         raise QuorumNotMet(segment=segment_id)
 

@@ -75,3 +75,14 @@ async def test_a_host_that_this_gateway_cannot_reach_is_tried_at_intervals(bench
 
     assert second is not first
     assert JOINING & set(second.drives)
+
+
+async def test_a_pack_that_was_opened_without_one_of_its_copies_is_replaced(bench, time):
+    bench.fleet.stores[3].failing = NodeUnreachable()
+    first = await append(bench)
+    assert await append(bench) is first
+
+    bench.fleet.stores[3].failing = None
+    time.advance(PLACEMENT_RETRY_S)
+
+    assert await append(bench) is not first
