@@ -8,7 +8,7 @@ from typing import Any
 
 from jobs.catalogue import REPLICATE
 from jobs.step import NotYet, Step
-from replication import sender
+from replication import admission, sender
 from replication.errors import Unavailable, reason_of
 from replication.models import Link
 from workers.context import Context
@@ -24,7 +24,11 @@ def replicate(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     done = cursor or 0
     total = done + link.transfer_set.count()
     try:
-        with sender.connect(link) as target, closing(sender.Sender(link, target).steps()) as steps:
+        with (
+            admission.admitted(link.remote_id, subject),
+            sender.connect(link) as target,
+            closing(sender.Sender(link, target).steps()) as steps,
+        ):
             for sent, is_idle in steps:
                 done += sent
                 # Without a cursor the time slice does not end, which would cancel a piece.

@@ -9,7 +9,7 @@ from typing import Any
 from core import clock
 from jobs.catalogue import REPLICATION_VERIFY
 from jobs.step import GiveUp, NotYet, Step
-from replication import backlog, sender
+from replication import admission, backlog, sender
 from replication.compare import Comparison
 from replication.errors import Refused, Unavailable, reason_of
 from replication.inventory import Report
@@ -33,7 +33,7 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
     after, so_far = cursor or ("", {})
     report = Report(**so_far)
     try:
-        with sender.connect(link) as target:
+        with admission.admitted(link.remote_id, subject), sender.connect(link) as target:
             for key in Comparison(link, rules, target, report, mode, bool(everything)).steps(after):
                 yield Step(done=report.compared, cursor=[key, asdict(report)])
     except (Refused, Unavailable) as error:

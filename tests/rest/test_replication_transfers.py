@@ -5,20 +5,22 @@ import base64
 import json
 import random
 import threading
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 
 import msgspec
 import pytest
 from botocore.exceptions import ClientError
 from django.db.models import F
 
+from core import config as configuration
 from core.errors import InvalidRequest
 from core.io.streams import Whole
 from jobs.step import GiveUp, NotYet
 from objects.models import Upload
-from replication import framing, pump, remote_client, remotes
+from replication import admission, framing, pump, remote_client, remotes
 from replication.manifest import DIGEST_HEADER, VERSIONS_HEADER, parse_manifest
 from replication.models import Link, Transfer
 from tests.rest.boto import read, upload_parts
@@ -271,6 +273,43 @@ def test_many_unavailable_objects_do_not_starve_the_rest(s3, versioned, target, 
     for _ in range(3):
         run(versioned)
     assert [one.key for one in versions(target)] == ["good"]
+
+
+@pytest.mark.parametrize("cause", ["outage", "long run"])
+def test_the_buckets_of_a_stalled_remote_take_turns_on_few_threads(
+    api, s3, versioned, target, front, monkeypatch, cause
+):
+    monkeypatch.setattr(admission, "WAIT_S", 300)
+    arn, second, local = Link.objects.get().destination, *(api.new_bucket("Enabled") for _ in "12")
+    link(api, second, (arn, {}))
+    link(api, local, (target, {}))
+    jobs = {}
+    for name in (versioned, second, local):
+        s3.put_object(Bucket=name, Key=name, Body=b"x")
+        jobs[name] = partial(replicate, str(Link.objects.get(bucket__name=name).id), None, None)
+    if cause == "outage":
+        front.answer = lambda _: error(503)
+        run(versioned)
+        Transfer.objects.update(retry_at=None)
+    else:
+        monkeypatch.setattr(admission, "SLOW_S", 0)
+    released = threading.Event()
+    front.answer = lambda call: released.wait(120) and front.forward(call)
+
+    with ExitStack() as stack:
+        stack.enter_context(configuration.override(jobs={"external_threads": 4}))
+        stack.callback(released.set)
+        with closing(jobs[versioned]()) as stalled:
+            next(stalled)
+            with pytest.raises(NotYet, match="slow remote"):
+                next(jobs[second]())
+            list(jobs[local]())
+            monkeypatch.setattr(admission, "SLOW_S", 0)
+        with pytest.raises(NotYet, match="slow remote"):
+            next(jobs[versioned]())
+        released.set()
+        list(jobs[second]())
+    assert versions(target).filter(key__in=(second, local)).count() == 2
 
 
 def test_an_outage_fails_no_object(s3, versioned, front):
