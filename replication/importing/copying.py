@@ -28,7 +28,7 @@ from jobs.step import NotYet
 from objects import blocking
 from objects.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
-from replication.errors import reason_of
+from replication.errors import Refused, reason_of
 from replication.importing.versions import Copy, RemoteVersion
 from replication.inventory import Entry, Report
 from replication.models import SIZE_CLASSES, Import, ImportItem
@@ -203,7 +203,7 @@ class Copier:
         try:
             result.is_done = await copy.step(item.known_tags)
         except Exception as error:
-            if not isinstance(error, (StoreError, *CLIENT_ERRORS)):
+            if not isinstance(error, (StoreError, Refused, *CLIENT_ERRORS)):
                 log.exception("Import failed", extra={"bucket": bucket.name, "key": item.key})
             result.error, result.counts = error, not await self._is_outage(store, bucket, error)
             may_pass = is_temporary(error) or isinstance(error, IncompleteBody | NoSuchUpload)

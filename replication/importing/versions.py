@@ -22,6 +22,7 @@ from objects.services import tagging
 from objects.store import Store
 from objects.validation import STORED_HEADERS
 from replication import inventory, receive
+from replication.errors import Refused
 from replication.manifest import Encryption, Manifest, ObjectLock, Piece
 from replication.pump import piece_bytes, size_class
 from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient, error_code
@@ -187,6 +188,9 @@ class Copy:
             if staging is not None and "ContentRange" in response:
                 if response["ContentRange"] != f"bytes {part.start}-{part.stop - 1}/{version.size}":
                     raise BadAnswer(f"The source sent the wrong range, {response['ContentRange']}.")
+                # A source that ignores If-Match would mix the ranges of two objects.
+                if response.get("ETag", version.etag).removeprefix("W/").strip('"') != version.etag:
+                    raise Refused("The object was replaced at the source while it was copied.")
                 content = _Download(self._client, stream, len(part))
                 return (await staging.add(manifest, content, status=None, md5=md5)).is_complete
             manifest.piece = None  # a source may ignore the range

@@ -193,6 +193,23 @@ def test_a_large_object_is_checked_against_its_etag(source):
     assert not source.staged().exists()
 
 
+def test_the_ranges_of_two_objects_are_not_mixed(source):
+    """An encrypted object is not checked against its ETag, and a source may ignore If-Match."""
+
+    def replaced_after_two_pieces(call):
+        status, headers, body = source.front.forward(call)
+        headers["x-amz-server-side-encryption"] = "AES256"
+        if source.ranges()[-1] >= 2:
+            headers["etag"], body = '"another"', bytes(len(body))
+        return status, headers, body
+
+    source.put("k", LARGE)
+    source.front.misbehave(lambda call: "range" in call.headers, replaced_after_two_pieces)
+    source.start()
+    assert source.finish() == [("failed", "k"), ("missing", "k")]
+    assert not source.staged().exists()
+
+
 def test_a_stalled_large_object_blocks_no_other_key_or_bucket(source):
     second, released = f"{source.bucket}-2", threading.Event()
     source.minio.create_bucket(Bucket=second)
