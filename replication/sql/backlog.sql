@@ -98,12 +98,17 @@ CREATE OR REPLACE FUNCTION replicate_put() RETURNS trigger LANGUAGE plpgsql AS $
 DECLARE
     the_link uuid;
     the_action text := 'put';
+    links uuid[] := ARRAY(SELECT id FROM replication_link WHERE bucket_id = NEW.bucket_id);
 BEGIN
     -- Only an import comes with an ordinal. If it brings a deleted version back, destinations have tombstones.
     IF NEW.ordinal IS NOT NULL AND has_tombstone(NEW.bucket_id, NEW.key, coalesce(NEW.source_id, NEW.id)) THEN
         the_action := 'repair';
     END IF;
-    FOR the_link IN SELECT link_id FROM wanted_links(NEW, NEW.tags) LOOP
+    -- Its status says that some link wants it. Parsing 1,000 rules to learn which would take milliseconds.
+    IF cardinality(links) > 1 THEN
+        links := ARRAY(SELECT link_id FROM wanted_links(NEW, NEW.tags));
+    END IF;
+    FOREACH the_link IN ARRAY links LOOP
         PERFORM select_version(the_link, NEW.id);
         PERFORM queue_transfer(the_link, the_action, NEW, false);
     END LOOP;
