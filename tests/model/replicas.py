@@ -9,11 +9,20 @@ from dataclasses import dataclass, field
 
 from buckets import control
 from replication import links
+from replication.backlog import FAILED_AFTER
 from replication.models import Link, Transfer
 from tests.rest.replicating import apply_lifecycle, link, run, versions
 from tests.support.front import error
 
 KEYS = ("a/1", "a/2", "b")
+EVERYTHING = {
+    "enabled": True,
+    "prefix": "",
+    "tags": {},
+    "delete_markers": True,
+    "version_deletes": True,
+    "existing_objects": False,
+}
 
 
 @dataclass(eq=False)
@@ -75,6 +84,7 @@ class Walk:
             side.other = other
             side.region.front.answer = lambda call, side=side: self._answer(side, call)
         self.log = []
+        self.episodes = (self.marker_overtakes, self.put_is_repeated, self.resync_follows_expiry)
 
     def go(self, steps, rebuilds):
         weights = {
@@ -91,6 +101,8 @@ class Walk:
         chosen = self.chance.choices(list(weights), list(weights.values()), k=steps)
         for _ in range(rebuilds):
             chosen.insert(self.chance.randrange(steps // 4, steps), self.rebuild)
+        for episode in self.episodes:
+            chosen.insert(self.chance.randrange(steps), episode)
         try:
             for side in self.sides:
                 self._step(self.edit_rule, side)
@@ -101,12 +113,15 @@ class Walk:
             failure.add_note("\n".join(self.log))
             raise
 
-    def _step(self, step, side):
+    def _step(self, step, side, *choices):
+        if step in self.episodes:
+            step(side)
+            return
         if step == self.rebuild:
             detail = step(side)
         else:
             with side.region.entered():
-                detail = step(side)
+                detail = step(side, *choices)
                 side.rows = list(versions(side.bucket))
         self.log.append(f"{side.region.name} {step.__name__} {detail or ''}")
         if step in (self.work, self.rebuild):
@@ -127,19 +142,54 @@ class Walk:
             return error(403)
         return front.lose_answer(call) if side.fault == "lost" else front.forward(call)
 
-    # What users, operators and the network do.
+    # Sequences that chance alone seldom produces.
 
-    def write(self, side):
-        key, tags = self.chance.choice(KEYS), self.chance.choice(({}, {"t": "1"}, {"t": "1"}))
+    def marker_overtakes(self, side):
+        """Lifecycle at the destination runs while a deleted version is refused there."""
+        version = self._begin_episode(side, "")
+        self._step(self.refuse, side.other, version)
+        self._step(self.delete, side, version.key)
+        for rounds in (1, FAILED_AFTER):
+            self._step(self.work, side, rounds)
+        self._step(self.expire, side.other, {"expire_delete_markers": True})
+
+    def put_is_repeated(self, side):
+        """A replica is deleted before its source has learned that it arrived."""
+        version = self._begin_episode(side, "lost")
+        self._step(self.work, side, 2)
+        if version in side.other.holds:
+            self._step(self.delete_version, side.other, version)
+        self._step(self.change_fault, side.other, "")
+        self._step(self.work, side)
+
+    def resync_follows_expiry(self, side):
+        """Existing objects are sent while the source has a marker that lifecycle made."""
+        self._begin_episode(side, "")
+        self._step(self.work, side, 1)
+        self._step(self.expire, side, {"expiration_days": 1})
+        self._step(self.edit_rule, side, EVERYTHING | {"existing_objects": True})
+        self._step(self.work, side, 1)
+
+    def _begin_episode(self, side, fault):
+        self._step(self.edit_rule, side, EVERYTHING)
+        self._step(self.change_fault, side.other, fault)
+        self._step(self.write, side, f"a/new{len(self.log)}")
+        return list(self.versions.values())[-1]
+
+    # What users, operators and the network do. Chance makes the choices that are not given.
+
+    def write(self, side, key=None):
+        key = key or self.chance.choice(KEYS)
+        tags = self.chance.choice(({}, {"t": "1"}, {"t": "1"}))
         headers = {"x-amz-tagging": "t=1"} if tags else {}
         return self._created(side, key, tags, self._s3(side, "PUT", key, b"data", headers), False)
 
-    def delete(self, side):
-        key = self.chance.choice(KEYS)
+    def delete(self, side, key=None):
+        key = key or self.chance.choice(KEYS)
         return self._created(side, key, {}, self._s3(side, "DELETE", key), True)
 
-    def delete_version(self, side):
-        if (version := self._pick(side.holds)) is None:
+    def delete_version(self, side, version=None):
+        if (version := version or self._pick(side.holds)) is None:
             return None
         self._s3(side, "DELETE", f"{version.key}?versionId={version.id}")
         self._removed(side, version)
@@ -165,9 +215,9 @@ class Walk:
             version.tags[side.other] = {"t": value}
         return version.id, value
 
-    def edit_rule(self, side):
+    def edit_rule(self, side, given=None):
         chance, before = self.chance, side.rule
-        if before and chance.random() < 0.15:
+        if before and not given and chance.random() < 0.15:
             side.region.api.delete(f"buckets/{side.bucket}/replication", expect=204)
             self._unlinked(side)
             return "removed"
@@ -182,6 +232,7 @@ class Walk:
         }
         if before and chance.random() < 0.4:
             rule = before | {"enabled": chance.random() < 0.5}
+        rule = given or rule
         link(
             side.region.api,
             side.bucket,
@@ -192,21 +243,21 @@ class Walk:
         side.needs_backfill |= rule["enabled"] and rule["existing_objects"] and not is_same
         return rule
 
-    def refuse(self, side):
+    def refuse(self, side, given=None):
         """Refuse a version that is on its way here, or end all refusals."""
-        version = self._pick(side.other.holds - side.holds)
-        if version is None or self.chance.random() < 0.3:
+        version = given or self._pick(side.other.holds - side.holds)
+        if version is None or (not given and self.chance.random() < 0.3):
             side.refuses.clear()
             return "nothing"
         side.refuses.add(version.id)
         return version.id
 
-    def change_fault(self, side):
-        side.fault = self.chance.choice(("", "", "outage", "lost"))
+    def change_fault(self, side, fault=None):
+        side.fault = self.chance.choice(("", "", "outage", "lost")) if fault is None else fault
         return side.fault
 
-    def expire(self, side):
-        rule = self.chance.choice(
+    def expire(self, side, rule=None):
+        rule = rule or self.chance.choice(
             ({"expiration_days": 1}, {"noncurrent_days": 1}, *[{"expire_delete_markers": True}] * 2)
         )
         apply_lifecycle(side.bucket, **rule)
@@ -225,7 +276,7 @@ class Walk:
                 self._add(Version(id_, row.key, True, side, {side: {}}, is_lifecycles=True))
         return rule
 
-    def work(self, side):
+    def work(self, side, rounds=None):
         """Run the jobs, for one round or until what is refused counts as failed."""
         if side.needs_backfill and side.rule and side.rule["existing_objects"]:
             tags = {row.id.hex: row.tags for row in side.rows}
@@ -237,7 +288,7 @@ class Walk:
                     if version not in side.other.has_held:
                         version.tags[side.other] = expected
         side.needs_backfill = False
-        for _ in range(self.chance.choice((1, 1, 3))):
+        for _ in range(rounds or self.chance.choice((1, 1, 3))):
             run(side.bucket)
 
     def rebuild(self, side):
@@ -301,6 +352,7 @@ class Walk:
     def _check_statuses(self, side):
         for row in side.rows:
             version = self.versions[row.id.hex]
+            assert not (version.is_lifecycles and row.replication), f"{version.id} is queued"
             if row.replication == "COMPLETED":
                 assert version in side.other.has_held | side.other.deleted, f"{version.id} lies"
             if row.is_latest and not row.is_marker:
