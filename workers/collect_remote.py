@@ -13,7 +13,6 @@ from uuid import UUID
 from buckets.models import StorageClass
 from jobs.catalogue import COLLECT_REMOTE
 from jobs.step import Step
-from objects import blocking
 from objects.models import RemoteCopy
 from objects.tiers import copies, transfers
 from objects.tiers.registered import open_tier, remote_names
@@ -48,13 +47,13 @@ def collect_remote(subject: str, cursor: Any, context: Context) -> Iterator[Step
 def _collect(tier_name: str, cursor: Any, context: Context) -> Iterator[Step]:
     if tier_name not in remote_names():
         return
-    blocking.call(open_tier, tier_name)
+    lanes.call(open_tier, tier_name)
     cursor = cursor if isinstance(cursor, dict) else {"done": 0, "after": str(_FIRST), "at": {}}
     for copy in _deletable(tier_name, UUID(cursor["after"]), context):
         index: int | None = cursor["at"].get(str(copy.id), 0)
         while index is not None:
             context.check()
-            index = blocking.call(copies.delete_step, copy, index)
+            index = lanes.call(copies.delete_step, copy, index)
             if index is None:
                 cursor = {"done": cursor["done"] + 1, "after": str(copy.id), "at": {}}
             else:

@@ -6,24 +6,46 @@ started it, it also waits for them, so that `jobs run --wait` reports on the wor
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Coroutine, Iterator
 from datetime import timedelta
-from typing import Any
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from core.errors import OperationAborted
+from core.errors import OperationAborted, TierUnavailable
+from core.io import deadline
 from django_common import statements
 from jobs import control
 from jobs.catalogue import Family
 from jobs.enqueue import enqueue
 from jobs.models import FAILED, PAUSED, READY, Job
 from jobs.step import NotYet, Step
+from objects import blocking
+from objects.store import Store
+from workers import stopping
 from workers.context import Context
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 # A lane that has used up its attempts starts again after this long.
 RETRY_FAILED_AFTER = timedelta(minutes=1)
+
+
+def call(
+    service: Callable[Concatenate[Store, P], Coroutine[Any, Any, T]],
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """`blocking.call` for a service that waits for a tier. A stop of the worker ends that wait."""
+    try:
+        with deadline.cut_short_when(stopping.is_requested):
+            return blocking.call(service, *args, **kwargs)
+    except TierUnavailable as error:
+        if stopping.is_requested():
+            raise NotYet("the worker is stopping", after_s=0) from error
+        raise
 
 
 def is_first_run(cursor: Any, context: Context) -> bool:

@@ -17,7 +17,6 @@ from core.observability import metrics
 from django_common import statements
 from jobs.catalogue import Family
 from jobs.step import NotYet, Step
-from objects import blocking
 from objects.lifecycle.selection import PREFER_INDEXES
 from objects.maintenance import indexes
 from objects.metadata import wire
@@ -27,6 +26,7 @@ from objects.store import Store
 from objects.tiers import copies, transfers
 from objects.tiers.moves import Result
 from objects.tiers.registered import checked_tier
+from workers import lanes, stopping
 
 log = logging.getLogger(__name__)
 
@@ -113,7 +113,7 @@ def run_lane(
     while (batch := _next_batch(where, *values, *state.after)) or repeats:
         if batch:
             for name in set(tiers) - {LOCAL}:
-                blocking.call(checked_tier, name)
+                lanes.call(checked_tier, name)
             unfinished = _move_batch(job, move, batch, state)
             state.after, state.done = batch[-1][:3], state.done + len(batch) - len(unfinished)
             repeats = repeats or bool(unfinished)
@@ -165,7 +165,7 @@ def _move_batch(
 ) -> list[_Candidate]:
     """Give each version one step, and return those that need more."""
     batch = [one for one in batch if state.failures.get(one.route, 0) < _MAX_FAILURES]
-    results = list(zip(batch, blocking.call(_move_all, move, batch), strict=True))
+    results = list(zip(batch, lanes.call(_move_all, move, batch), strict=True))
     transfers.finish(job.name, [one.id for one, result in results if result is Result.MOVED])
     for one, result in results:
         if result is Result.MOVED:
@@ -191,6 +191,8 @@ async def _move_all(store: Store, move: Move, batch: list[_Candidate]) -> list[R
                 if result is not Result.UNFINISHED or clock.monotonic() >= until:
                     return result
         except Exception as error:  # whatever is wrong with one version, the others go on
+            if stopping.is_requested():
+                return Result.UNFINISHED
             is_known = isinstance(error, StoreError)
             why = error.message if isinstance(error, StoreError) else repr(error)
             about = {"version": one.id.hex, "why": why}

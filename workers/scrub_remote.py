@@ -50,7 +50,7 @@ def _selections(tier_name: str, context: Context) -> list[QuerySet[RemoteCopy]]:
 def _scrub(tier_name: str, cursor: Any, context: Context) -> Iterator[Step]:
     if tier_name not in remote_names():
         return
-    blocking.call(checked_tier, tier_name)
+    lanes.call(checked_tier, tier_name)
     settings = config().jobs
     if not cursor:
         size = upkeep.live(tier_name).aggregate(size=Sum("size", default=0))["size"]
@@ -60,7 +60,7 @@ def _scrub(tier_name: str, cursor: Any, context: Context) -> Iterator[Step]:
         for copy in copies.paged(rows.filter(id__gt=cursor["after"])):
             problem, last = "", copy.chunks - 1
             for index in range(cursor["at"].get(str(copy.id), 0), copy.chunks):
-                if (problem := blocking.call(upkeep.verify_blob, copy, index)) or index == last:
+                if (problem := lanes.call(upkeep.verify_blob, copy, index)) or index == last:
                     break
                 cursor = cursor | {"at": {str(copy.id): index + 1}}
                 yield from limit.after(copy.chunk_bytes, Step(done=cursor["done"], cursor=cursor))

@@ -35,6 +35,7 @@ T = TypeVar("T")
 MAX_THREADS = 16
 _IDLE_S = 30.0
 _INTERRUPT_EVERY_S = 0.1
+_POLL_S = 0.25
 
 
 class Expired(TimeoutError):
@@ -48,8 +49,9 @@ def call(destination: str, function: Callable[[], T], *, timeout_s: float) -> T:
     """
     pending = _submit(destination, function, timeout_s)
     try:
-        while not futures.wait([pending.future], pending.remaining_s()).done:
+        while not pending.future.done():
             pending.check()
+            futures.wait([pending.future], pending.wait_s())
         return pending.future.result()
     finally:
         _abandon(pending)
@@ -62,7 +64,7 @@ async def acall(destination: str, function: Callable[[], T], *, timeout_s: float
     try:
         while not answer.done():
             pending.check()
-            await asyncio.wait([answer], timeout=pending.remaining_s())
+            await asyncio.wait([answer], timeout=pending.wait_s())
         return answer.result()
     finally:
         _abandon(pending)
@@ -79,6 +81,16 @@ def progress() -> None:
         if current.is_abandoned:
             raise current.error()
         current.expires = time.monotonic() + current.timeout_s
+
+
+@contextmanager
+def cut_short_when(is_stopping: Callable[[], bool]) -> Iterator[None]:
+    """Make the calls of this block, and of the tasks that it starts, expire once that is true."""
+    token = _is_stopping.set(is_stopping)
+    try:
+        yield
+    finally:
+        _is_stopping.reset(token)
 
 
 @contextmanager
@@ -107,11 +119,17 @@ class _Call(Generic[T]):
         self.sockets: list[socket.socket] = []
         self.thread_id: int | None = None
         self.is_abandoned = False
+        self.is_stopping = _is_stopping.get()
 
     def remaining_s(self) -> float:
         return max(0.0, self.expires - time.monotonic())
 
+    def wait_s(self) -> float:
+        return min(self.remaining_s(), _POLL_S) if self.is_stopping else self.remaining_s()
+
     def check(self) -> None:
+        if self.is_stopping and self.is_stopping():
+            raise Expired(f"the call to {self.pool.destination} was cut short by a stop")
         if not self.remaining_s():
             raise self.error()
 
@@ -166,6 +184,9 @@ class _Pool:
 
 
 _current: contextvars.ContextVar[_Call[Any] | None] = contextvars.ContextVar("call", default=None)
+_is_stopping: contextvars.ContextVar[Callable[[], bool] | None] = contextvars.ContextVar(
+    "is_stopping", default=None
+)
 _lock = threading.Lock()
 _pools: dict[str, _Pool] = {}
 # Calls that are still running although nobody waits for them.

@@ -6,6 +6,7 @@ database keeps the local data of a version that is locked or whose remote copy i
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import aclosing
 from enum import IntEnum
 from typing import Any
@@ -77,7 +78,9 @@ async def update_restore(store: Store, found: Found) -> Result:
         return Result.UNCHANGED
     placement = Placement(name, version.storage_policy, Tiering(state.target, state.copy))
     # If the remote copy looks wrong the local one stays, and `scrub_remote` decides.
-    drops = state.copy is not None and await _looks_whole(store, await _copy_of(store, version))
+    drops = state.copy is not None and await _looks_whole(store, found)
+    if drops is None:
+        return Result.UNFINISHED
     return await commit(store, found, placement, "restore_expired", drops_local=drops)
 
 
@@ -222,11 +225,21 @@ async def _copy_of(store: Store, version: VersionView) -> RemoteCopy:
     return await store.control(RemoteCopy.objects.get, id=version.tiering.copy)
 
 
-async def _looks_whole(store: Store, copy: RemoteCopy) -> bool:
-    """A cheap check that downloads nothing: the first and the last blob are there."""
-    tier = await checked_tier(store, copy.tier_id)
-    ends = {0, copy.chunks - 1} if copy.chunks else set()
-    return all([await tier.has(*copies.blob(copy, index)) for index in ends])
+async def _looks_whole(store: Store, found: Found) -> bool | None:
+    """Whether every blob is there, without downloading any. None if that takes another step."""
+    copy = await _copy_of(store, subject(found)[1])
+    tier, transfer = await checked_tier(store, copy.tier_id), None
+    if copy.chunks > STEP_CHUNKS:
+        transfer = await store.control(transfers.resume, RESTORE.name, found, f"check {copy.id}")
+    start = transfer.done_bytes // copy.chunk_bytes if transfer else 0
+    stop = min(start + STEP_CHUNKS, copy.chunks)
+    blobs = (copies.blob(copy, index) for index in range(start, stop))
+    if not all(await asyncio.gather(*(tier.has(name, size) for name, size in blobs))):
+        return False
+    if transfer is None or stop == copy.chunks:
+        return True
+    await store.control(transfers.advance, transfer.id, stop * copy.chunk_bytes)
+    return None
 
 
 def _row(found: Found, placement: Placement, event: str | None) -> Row:

@@ -164,10 +164,10 @@ class RemoteTier:
             self._idle.append(storage)
             return result
 
+        # Transfers have their own threads: on a slow link, a short call would expire behind them.
+        destination = f"{self._destination} (transfer)" if timeout_s else self._destination
         try:
-            return await deadline.acall(
-                self._destination, borrow, timeout_s=timeout_s or SHORT_TIMEOUT_S
-            )
+            return await deadline.acall(destination, borrow, timeout_s=timeout_s or SHORT_TIMEOUT_S)
         except Exception as error:  # backends share no base class of errors
             metrics.tier_errors.add((self.name,))
             message = f"Remote tier {self.name} failed: {type(error).__name__}: {error}"

@@ -21,7 +21,9 @@ _OBSOLETE = """
            WHEN 'transition' THEN v.tiering ? 'target'
            WHEN 'restore' THEN v.tiering ? 'restore_days'
                OR (v.tiering ->> 'restored_until')::bigint <= extract(epoch FROM now())
-           ELSE EXISTS (SELECT FROM job WHERE family = t.job AND key = t.bucket) END IS NOT TRUE
+           -- The subject of a re-encoding is the bucket, which a space and a filter may follow.
+           ELSE EXISTS (SELECT FROM job WHERE family = t.job AND split_part(key, ' ', 1) = t.bucket)
+           END IS NOT TRUE
      LIMIT 1000
 """
 
@@ -40,6 +42,13 @@ def resume(job: str, found: Found, destination: str) -> Transfer:
         drop(outdated.id)
     described = {"bucket": bucket.name, "key": key, "size": version.stored_size, "plan": plan}
     return rows.get_or_create(version_id=version.id, job=job, defaults=described)[0]
+
+
+def advance(transfer_id: UUID, done_bytes: int) -> None:
+    """Record the progress of a transfer that writes nothing to the drives."""
+    Transfer.objects.filter(id=transfer_id).update(
+        done_bytes=done_bytes, attempts=0, error="", retry_at=None, changed=Now()
+    )
 
 
 def drop(transfer_id: UUID) -> None:

@@ -1,7 +1,9 @@
 """A tier on an SFTP server: host keys, failed deletes and a server that hangs."""
 
+import asyncio
 import stat
 
+import paramiko
 import pytest
 
 from buckets.models import StorageClass
@@ -10,6 +12,7 @@ from core.io import bridge
 from core.names import random_hex
 from objects.models import RemoteCopy
 from objects.tiers import control, remote
+from objects.tiers.backends import sftp
 from tests.rest.tiered import CONTENT, Tiered, collect, run_pass
 from tests.support.nodes import wait_until
 from tests.support.sftp import new_host_key, sftp_server
@@ -101,3 +104,23 @@ def test_a_server_that_hangs_is_cut_off(server, monkeypatch):
         bridge.run(tier.check())
 
     wait_until(lambda: not any(transport.is_active() for transport in server.transports))
+
+
+def test_many_calls_at_once_log_in_a_few_at_a_time(server, monkeypatch):
+    bridge.run(remote.RemoteTier("BUSY", "sftp", server.options, text(server.key)).prepare())
+    tier = remote.RemoteTier("BUSY", "sftp", server.options, text(server.key))
+    connect, under_way, seen = paramiko.SSHClient.connect, set(), []
+
+    def counted(client, *arguments, **options):
+        under_way.add(client)
+        seen.append(len(under_way))
+        connect(client, *arguments, **options)
+        under_way.remove(client)
+
+    async def check_all():
+        await asyncio.gather(*(tier.check() for _ in range(12)))
+
+    monkeypatch.setattr(paramiko.SSHClient, "connect", counted)
+    bridge.run(check_all())
+
+    assert max(seen) <= sftp.MAX_HANDSHAKES

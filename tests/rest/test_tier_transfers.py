@@ -1,21 +1,26 @@
 """Large moves in resumable steps, and tiers and versions that fail alone."""
 
+import asyncio
 import threading
 
 import pytest
 from django.core.files.storage import FileSystemStorage, Storage
 from django.db.models.functions import Now
 
+from core.io import bridge, deadline
 from core.observability import metrics
 from django_common import statements
-from jobs.catalogue import REENCODE, TRANSITION
+from jobs.catalogue import FAMILIES, REENCODE, TRANSITION
+from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects import blocking
 from objects.models import Extent, RemoteCopy, Transfer
 from objects.tiers import copies, moves, remote, report
+from objects.tiers.registered import open_tier
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, run_due, run_pass
 from tests.support.commands import run_json
 from tests.support.work import Claim, perform
+from workers import stopping
 from workers.reencode import reencode
 from workers.restore import restore
 from workers.transition import transition
@@ -276,3 +281,68 @@ def test_a_restore_is_not_recorded_without_its_data(tiered):
     restored = placement._replace(tiering=placement.tiering.restored_for(1))
 
     assert not blocking.call(moves.commit, found, restored, None)
+
+
+@pytest.mark.parametrize("only", ["", " from ec-6-3"])
+def test_a_reencoding_keeps_its_progress_while_its_job_exists(tiered, monkeypatch, only):
+    monkeypatch.setattr(moves, "STEP_CHUNKS", 2)
+    tiered.put("a")
+    run_json("tier", "reencode", tiered.bucket, "--storage-policy", "rep-3")
+    jobs = Job.objects.filter(family=REENCODE.name)
+    jobs.delete()
+    enqueue(REENCODE, tiered.bucket + only)
+    killed_after(1, reencode, tiered.bucket + only)
+
+    collect()
+    assert [one.done_bytes for one in Transfer.objects.all()] == [2 * CHUNK]
+
+    jobs.delete()
+    collect()
+    assert not Transfer.objects.exists()
+
+
+@pytest.mark.parametrize("family", ["transition", "restore", "scrub_remote"])
+def test_a_stop_does_not_wait_for_a_tier_that_hangs_in_a_blob(tiered, monkeypatch, family):
+    tiered.archive("old")
+    tiered.restore("old")
+    tiered.put("new", tiered.cold)
+    subject = f"local>{tiered.cold}" if family == "transition" else tiered.cold
+    enqueue(FAMILIES[family], subject, detail={"full": True})
+    lane = Job.objects.filter(family=family, subject=subject)
+    release, get = threading.Event(), remote._get
+
+    def hang(storage, name):
+        if "/" in name:
+            stopping.request()
+            release.wait()
+        return get(storage, name)
+
+    monkeypatch.setattr(remote, "_get", hang)
+    monkeypatch.setattr(remote, "TIMEOUT_S", 30)
+    try:
+        assert run_due(lane.get()) in ("to be continued", "not yet")
+    finally:
+        stopping.withdraw()
+        release.set()
+    monkeypatch.setattr(remote, "_get", get)
+
+    assert (lane.get().attempts, run_json("tier", "problems")) == (0, [])
+    finish("transition", "restore", "scrub_remote")
+    assert (tiered.policies("new"), tiered.s3("GET", "old").body) == (set(), CONTENT)
+
+
+def test_a_tier_that_is_busy_with_transfers_does_not_count_as_down(tiered, monkeypatch):
+    tier, release = blocking.call(open_tier, tiered.cold), threading.Event()
+    monkeypatch.setattr(remote, "_put", lambda *_: release.wait())
+
+    async def check_while_busy():
+        puts = [asyncio.create_task(tier.put("a/b", b"")) for _ in range(deadline.MAX_THREADS)]
+        await asyncio.sleep(0)
+        try:
+            await tier.check()
+            return [one.done() for one in puts]
+        finally:
+            release.set()
+            await asyncio.gather(*puts)
+
+    assert not any(bridge.run(check_while_busy()))

@@ -21,7 +21,7 @@ from dashboard import attention
 from django_common import statements
 from jobs.models import Job
 from objects import blocking
-from objects.models import RemoteCopy
+from objects.models import RemoteCopy, Transfer
 from objects.tiers import copies, moves, relocation, remote, report, upkeep
 from objects.tiers.backends.filesystem import PrivateFileSystemStorage
 from objstore_site.hosts import redundancy
@@ -186,11 +186,27 @@ def test_verify_names_damaged_copies_and_has_those_on_the_drives_repaired(tiered
         run_json("cluster", "verify", "--tier", tiered.warm)
 
 
-def test_an_expired_restore_does_not_drop_the_last_copy(tiered):
+@pytest.mark.parametrize("step_chunks", [1, 8])
+def test_an_expired_restore_is_dropped_once_all_blobs_were_found(tiered, monkeypatch, step_chunks):
     tiered.archive("a")
     tiered.restore("a")
     finish("restore")
-    tiered.blobs()[0].unlink()
+    tiered.versions.update(tiering=tiered.versions.get().tiering | {"restored_until": 1})
+    monkeypatch.setattr(moves, "STEP_CHUNKS", step_chunks)
+    monkeypatch.setattr(copies, "STEP_S", 0)
+
+    finish("restore")
+
+    assert (tiered.policies("a"), Transfer.objects.count()) == (set(), 0)
+
+
+@pytest.mark.parametrize(("lost", "step_chunks"), [(0, 8), (1, 8), (1, 1), (2, 2)])
+def test_an_expired_restore_does_not_drop_the_last_copy(tiered, monkeypatch, lost, step_chunks):
+    monkeypatch.setattr(moves, "STEP_CHUNKS", step_chunks)
+    tiered.archive("a")
+    tiered.restore("a")
+    finish("restore")
+    tiered.blobs()[lost].unlink()
     tiered.versions.update(tiering=tiered.versions.get().tiering | {"restored_until": 1})
 
     finish("restore")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import posixpath
 import socket
+import threading
 from contextlib import AbstractContextManager, suppress
 from typing import Any
 
@@ -17,6 +18,9 @@ from storages.backends.sftpstorage import SFTPStorage
 from core.io import deadline
 
 _CONNECT_TIMEOUT_S = 10
+# For each server. By default, OpenSSH drops connections while ten others have not logged in yet.
+MAX_HANDSHAKES = 4
+_handshakes: dict[tuple[str, int], threading.Semaphore] = {}
 
 
 class TierSFTPStorage(SFTPStorage):  # type: ignore[misc]  # django-storages has no types
@@ -72,10 +76,11 @@ class TierSFTPStorage(SFTPStorage):  # type: ignore[misc]  # django-storages has
             self._ssh.get_host_keys().add(entry, key.get_name(), key)
         elif os.path.exists(known_hosts):
             self._ssh.load_system_host_keys(known_hosts)
-        self._socket = socket.create_connection((self.host, port), _CONNECT_TIMEOUT_S)
-        with deadline.interrupting(self._socket):
-            self._ssh.connect(self.host, **{**self.params, "port": port, "sock": self._socket})
-            self._sftp = self._ssh.open_sftp()
+        with _handshakes.setdefault((self.host, port), threading.Semaphore(MAX_HANDSHAKES)):
+            self._socket = socket.create_connection((self.host, port), _CONNECT_TIMEOUT_S)
+            with deadline.interrupting(self._socket):
+                self._ssh.connect(self.host, **{**self.params, "port": port, "sock": self._socket})
+                self._sftp = self._ssh.open_sftp()
 
     def _save(self, name: str, content: File[bytes]) -> str:
         path = self._remote_path(name)
