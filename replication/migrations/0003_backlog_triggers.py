@@ -34,9 +34,6 @@ UPDATE replication_transfer t SET is_marker = true
 
 
 class Migration(migrations.Migration):
-    # No lock on one table is held while waiting for another.
-    atomic = False
-
     dependencies = [
         ("objects", "0010_quotas"),
         ("replication", "0002_durable_backlog"),
