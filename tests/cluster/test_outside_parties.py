@@ -96,11 +96,13 @@ def test_a_lost_drive_is_repaired_while_every_outside_party_stalls():
         s3.create_bucket(Bucket="own")
         s3.put_object(Bucket="own", Key="key", Body=body)
         tie_up_outside_parties(store, stack)
-        wait_for(
-            lambda: {name for (name,) in database.execute(BUSY)} >= STALLED,
-            "three jobs to wait for outside parties",
-            tail=store.log_tail,
-        )
+        seen = set()
+
+        def all_have_begun():
+            seen.update(name for (name,) in database.execute(BUSY))
+            return seen >= STALLED
+
+        wait_for(all_have_begun, "three jobs to wait for outside parties", tail=store.log_tail)
         # Frozen, they never meet their deadlines, so repair cannot merely wait for its turn.
         for process in map(psutil.Process, processes.of_home(store.home)):
             if "external@" in " ".join(process.cmdline()):
