@@ -141,7 +141,10 @@ class Run:
         """The URL of a migrated database on a server of its own, whose xmin nobody else holds."""
         directory = self.directory / f"private-{self.worker}"
         server = EmbeddedPostgres(
-            directory / "pg", directory / "sock", log=directory / "postgres.log"
+            directory / "pg",
+            directory / "sock",
+            log=directory / "postgres.log",
+            settings={"autovacuum": "off"},
         )
         self.copy_migrated_server(server.data)
         server.start()

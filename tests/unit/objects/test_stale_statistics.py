@@ -8,6 +8,7 @@ from psycopg.types.json import Json, Jsonb
 
 from objects.metadata import identities, queries
 from storage_nodes import segment_rows
+from tests.support import session
 from tests.support.large_bucket import connected
 
 ROWS = 8000
@@ -158,9 +159,20 @@ def run(connection, statement, *parameters):
     }
 
 
+@pytest.fixture
+def own_server():
+    """What VACUUM removes, and so the plans, depend on the whole server's other activity."""
+    with session.current().private_server() as url:
+        yield url
+
+
 @pytest.mark.parametrize("statistics", ["missing", "empty", "emptied", "tiny", "current"])
-def test_statements_probe(database, statistics):
-    with connected(database) as admin, connected(database) as early, connected(database) as late:
+def test_statements_probe(own_server, statistics):
+    with (
+        connected(own_server) as admin,
+        connected(own_server) as early,
+        connected(own_server) as late,
+    ):
         admin.execute("SET session_replication_role = replica")  # no triggers: fills are faster
         for table in TABLES:
             admin.execute(f"ALTER TABLE {table} SET (autovacuum_enabled = false)")
