@@ -23,6 +23,7 @@ from objects.models import Upload
 from replication import admission, framing, pump, remote_client, remotes
 from replication.manifest import DIGEST_HEADER, VERSIONS_HEADER, parse_manifest
 from replication.models import Link, Transfer
+from tenants.models import AccountUser
 from tests.rest.boto import read, upload_parts
 from tests.rest.replicating import (
     apply_lifecycle,
@@ -353,3 +354,30 @@ def test_a_client_cannot_complete_the_pieces_of_a_replica(
         s3.complete_multipart_upload(**where, MultipartUpload={"Parts": parts})
     run(versioned)
     assert [(one.size, one.tags) for one in versions(target)] == [(len(LARGE), {"secret": "yes"})]
+
+
+def test_a_deny_stops_a_transfer_between_its_pieces(site, api, versioned, target):
+    allow = {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
+    deny = {"Effect": "Deny", "Action": "s3:ReplicateObject", "Resource": "arn:aws:s3:::*/big"}
+    sender = api.new_user(allow)
+
+    def set_policy(*statements):
+        policy = {"Version": "2012-10-17", "Statement": list(statements)}
+        AccountUser.objects.filter(pk=sender.user.pk).update(policy=policy)
+
+    with serving(to_site(site.send_s3)) as front:
+        link(api, versioned, (f"arn:objstore:s3:{own_remote(sender, front)}::{target}", {}))
+        api.s3("PUT", f"/{versioned}/big", LARGE)
+        run_until(replicate, the_link(), has_sent(1))
+        set_policy(allow, deny)
+        api.s3("PUT", f"/{versioned}/other", b"allowed")
+        run(versioned)
+
+        assert [one.key for one in versions(target)] == ["other"]
+        assert versions(versioned).get(key="big").replication != "COMPLETED"
+
+        set_policy(allow)
+        run(versioned)
+
+    assert api.s3("GET", f"/{target}/big").body == LARGE
+    assert versions(versioned).get(key="big").replication == "COMPLETED"
