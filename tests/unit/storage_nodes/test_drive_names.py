@@ -13,12 +13,18 @@ pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("small_reserves")]
 SHARED = "/nonexistent/disk2"
 
 
-@pytest.fixture
-def same_path(three_zones, tmp_path):
-    """A drive of each node at one path, and a home that serves no node yet."""
-    Drive.objects.filter(pk__in=[drive.pk for drive in three_zones[::4]]).update(path=SHARED)
+@pytest.fixture(autouse=True)
+def own_home(tmp_path):
+    """A home that serves no node yet. Other tests leave nodes in the home that they share."""
     with configuration.override(configuration.replace(configuration.config(), home=tmp_path)):
-        yield three_zones[::4]
+        yield
+
+
+@pytest.fixture
+def same_path(three_zones):
+    """A drive of each node at one path."""
+    Drive.objects.filter(pk__in=[drive.pk for drive in three_zones[::4]]).update(path=SHARED)
+    return three_zones[::4]
 
 
 @pytest.mark.parametrize("typed", [SHARED, f"{SHARED}/", f" {SHARED}"])
