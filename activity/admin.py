@@ -3,7 +3,7 @@
 from django.contrib import admin
 
 from activity.models import CapacitySample, FailedRequest, TrafficSample
-from django_common.admin_base import ReadOnlyAdmin
+from objstore_django.admin_base import ReadOnlyAdmin
 
 
 @admin.register(FailedRequest)

@@ -10,7 +10,7 @@ from statistics import linear_regression
 
 from activity.models import CapacitySample
 from core import clock
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.redundancy import LOST
 

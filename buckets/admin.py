@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.contrib import admin
 
 from buckets.models import Bucket, BucketDocument
-from django_common.admin_base import ReadOnlyAdmin
+from objstore_django.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
 

@@ -20,9 +20,9 @@ from core import clock
 from core.config import config
 from core.errors import InvalidArgument, InvalidRequest
 from core.wording import counted
-from django_common import statements
 from jobs.catalogue import DEFAULT_POLICY
 from jobs.enqueue import enqueue
+from objstore_django import statements
 from storage_nodes.cluster import default_policy as stored
 from storage_nodes.cluster import groups, policy_record
 from storage_nodes.cluster.inventory import DriveView

@@ -16,7 +16,7 @@ from buckets.storage_classes import (
     ClassView,
     with_built_in,
 )
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.policy import policy
 
 if TYPE_CHECKING:

@@ -13,11 +13,11 @@ from core import clock
 from core.config import config
 from core.db.standbys import STANDBYS, Standbys
 from core.wording import counted
-from django_common import statements
-from events.models import Delivery
 from jobs import feed_status
 from jobs.models import FAILED, Job, JobFamily
 from objects.models import RemoteCopy
+from objstore_django import statements
+from objstore_events.models import Delivery
 from replication.models import Link
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full

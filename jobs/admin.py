@@ -9,11 +9,11 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from django_common.admin_lists import KnownValues, LongList
 from jobs import control
 from jobs.catalogue import FAMILIES
 from jobs.models import Job, JobDone, JobFamily
+from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from objstore_django.admin_lists import KnownValues, LongList
 
 
 class FamilyFilter(KnownValues):

@@ -13,11 +13,11 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.db.models.functions import Now
 
-from django_common import statements, trail
 from jobs import queries
 from jobs.catalogue import FAMILIES, Family
 from jobs.enqueue import enqueue
 from jobs.models import CANCELLED, FAILED, LEASED, PAUSED, READY, Job, JobDone, JobFamily
+from objstore_django import statements, trail
 
 # An entry of the audit trail names so many jobs; of more it tells the number.
 _NAMED = 100

@@ -16,11 +16,11 @@ from django.db import transaction
 
 from core import clock
 from core.errors import LeaseLost
-from django_common import statements
 from jobs import queries
 from jobs.catalogue import FAMILIES, Family
 from jobs.models import CANCELLED, DONE, FAILED, PAUSED
 from jobs.step import Step
+from objstore_django import statements
 
 
 @dataclass(kw_only=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from django_common import statements
+from objstore_django import statements
 
 BY_DAY = ("change", "usage_delta", "job_done")
 DAYS_AHEAD = 3

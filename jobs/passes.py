@@ -9,11 +9,11 @@ from uuid import UUID
 from django.db import transaction
 
 from core.errors import InvalidArgument, OperationAborted
-from django_common import trail
 from jobs import queries
 from jobs.catalogue import FAMILIES
 from jobs.enqueue import enqueue
 from jobs.models import DONE, FAILED, PAUSED, Job, JobDone, JobFamily
+from objstore_django import trail
 
 _POLL_S = 0.25
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from django_common import statements
 from jobs.catalogue import Family
 from jobs.models import Job, JobDone
+from objstore_django import statements
 
 _COLUMNS = [field.column for field in Job._meta.concrete_fields if hasattr(JobDone, field.name)]
 _LIST = ", ".join(f'"{column}"' for column in _COLUMNS)

@@ -20,10 +20,10 @@ from django.db.models.functions import Now
 from core.config import config
 from core.errors import InvalidArgument, NoSuchEntity, ResyncRequired
 from core.wording import counted
-from django_common import statements, trail
 from jobs.models import FeedCursor
 from journal import changes, registry
 from journal.format import Place
+from objstore_django import statements, trail
 
 log = logging.getLogger(__name__)
 

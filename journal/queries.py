@@ -18,10 +18,10 @@ from psycopg import sql
 
 from core.config import config
 from core.db import conninfo
-from django_common import statements
 from journal import feed, schema
 from journal.format import Place
 from journal.registry import BY_NAME, TABLES
+from objstore_django import statements
 
 _FETCH = 2000
 # Fewer: one change may have megabytes of extents.

@@ -9,9 +9,9 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from core.errors import StoreError
-from django_common.admin_base import ReadOnlyAdmin, actor
 from kms import control
 from kms.models import KmsKey
+from objstore_django.admin_base import ReadOnlyAdmin, actor
 
 
 @admin.register(KmsKey)

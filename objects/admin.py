@@ -11,9 +11,9 @@ from typing import Any
 from django.contrib import admin
 from django.db.models import QuerySet
 
-from django_common.admin_base import ReadOnlyAdmin
-from django_common.admin_lists import LongList
 from objects.models import Extent, Part, RemoteCopy, Transfer, Upload, Usage, Version
+from objstore_django.admin_base import ReadOnlyAdmin
+from objstore_django.admin_lists import LongList
 
 
 class _LongList(LongList):

@@ -12,7 +12,7 @@ from core.config import config, default_environment
 from core.errors import ConfigurationError
 from core.request_context import acting_as
 from core.settings.flags import consume_flags
-from django_common.commands import command_context
+from objstore_django.commands import command_context
 from objstore_site.hosts import membership
 from objstore_site.running import reach_running_store
 

@@ -49,7 +49,7 @@ INSTALLED_APPS = [
     "objects",
     "journal",
     "activity",
-    "events",
+    "objstore_events",
     "replication",
     "workers",
 ]

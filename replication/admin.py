@@ -6,7 +6,7 @@ from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from django_common.admin_base import ReadOnlyAdmin, actor
+from objstore_django.admin_base import ReadOnlyAdmin, actor
 from replication import links
 from replication.models import (
     Import,

@@ -12,12 +12,12 @@ from django.db.models import F
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.models import BucketDocument
 from core.errors import ResyncRequired
-from django_common import statements
 from jobs.catalogue import REPLICATION_RESYNC
 from jobs.enqueue import enqueue
 from jobs.models import FeedCursor
 from journal import feed
 from journal.changes import ObjectChange
+from objstore_django import statements
 from replication.models import Link, Resync, Transfer
 
 log = logging.getLogger(__name__)

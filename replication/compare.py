@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db import transaction
 
 from buckets.configuration.replication import PENDING, REPLICA, ReplicationConfiguration
-from django_common import statements
+from objstore_django import statements
 from replication import backlog, inventory
 from replication.inventory import Entry, Report
 from replication.models import Link, Selection, Transfer

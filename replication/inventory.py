@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django_common import statements
+from objstore_django import statements
 from replication.errors import Refused
 
 PAGE = 1000

@@ -12,8 +12,8 @@ from django.db.models import QuerySet
 from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
-from django_common import statements
 from objects.lifecycle.selection import PREFER_INDEXES
+from objstore_django import statements
 from replication.backlog import FAILED_AFTER
 from replication.models import SIZE_CLASSES, Link, Transfer
 from replication.pump import size_class

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from core.wording import counted
-from django_common.commands import table
+from objstore_django.commands import table
 
 # The exit status of a command that found something to be missing or different.
 DIFFERS = 3

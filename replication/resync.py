@@ -6,7 +6,7 @@ from uuid import UUID
 
 from django.db import transaction
 
-from django_common import statements
+from objstore_django import statements
 from replication import backlog
 from replication.models import Link, Resync, Tombstone
 

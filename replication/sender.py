@@ -18,9 +18,9 @@ from buckets.values import BucketView
 from core.errors import StoreError
 from core.io import bridge
 from core.observability import metrics
-from django_common import statements
 from objects import blocking
 from objects.models import Version
+from objstore_django import statements
 from replication import backlog, links, ordering
 from replication.changes import Change
 from replication.errors import Down, Refused, Unavailable, reason_of

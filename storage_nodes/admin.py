@@ -13,8 +13,8 @@ from django.http import HttpRequest
 
 from core.errors import InvalidArgument, InvalidRequest
 from core.wording import counted
-from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from django_common.admin_lists import KnownValues, LongList
+from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from objstore_django.admin_lists import KnownValues, LongList
 from storage_nodes.cluster import draining
 from storage_nodes.maintenance import checks
 from storage_nodes.models import MOST_WEIGHT, DefaultPolicy, Drive, Node, Zone

@@ -14,8 +14,8 @@ from django.db.models import JSONField, QuerySet
 from django.http import HttpRequest
 
 from core.errors import StoreError
-from django_common.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from django_common.admin_lists import LongList
+from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from objstore_django.admin_lists import LongList
 from tenants import accounts, second_factor, tokens
 from tenants.models import (
     AccessKey,

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from django.dispatch import receiver
 
-from django_common import trail
+from objstore_django import trail
 from tenants.models import Audit
 
 

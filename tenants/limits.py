@@ -12,7 +12,7 @@ from django.db.models import Model
 
 from core.errors import InvalidArgument
 from core.settings import values
-from django_common import statements
+from objstore_django import statements
 from tenants import audit
 from tenants.models import AccessKey, Tenant
 

@@ -11,9 +11,9 @@ from core.errors import (
     StoreError,
 )
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import ANTI_ENTROPY
 from jobs.step import Step
+from objstore_django import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.layouts import AT_REST

@@ -13,8 +13,8 @@ from typing import Any
 from celery.beat import Scheduler
 from django.db import Error, connection
 
-from django_common import statements
 from jobs.catalogue import FAMILIES
+from objstore_django import statements
 
 log = logging.getLogger(__name__)
 

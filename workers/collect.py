@@ -19,12 +19,12 @@ from core import clock
 from core.config import config
 from core.errors import StoreError
 from core.failpoints import declare
-from django_common import statements
 from jobs import control
 from jobs.catalogue import COLLECT, ENCODE, REPAIR
 from jobs.enqueue import enqueue
 from jobs.step import NotYet, Step
 from objects.maintenance import rewrite
+from objstore_django import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans, retired
 from storage_nodes.maintenance.layouts import SegmentRow

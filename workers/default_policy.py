@@ -18,12 +18,12 @@ from buckets.models import Bucket
 from buckets.values import BucketView
 from core import clock
 from core.errors import NoSuchBucket
-from django_common import statements
 from jobs.catalogue import DEFAULT_POLICY, REENCODE
 from jobs.enqueue import enqueue
 from jobs.models import FAILED, Job
 from jobs.step import Step
 from objects.models import Upload
+from objstore_django import statements
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import in_group, place
 from storage_nodes.cluster.policy_choice import protection

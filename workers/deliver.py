@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
 
-from events import dispatch, targets
-from events.models import EventTarget
-from events.senders import SendFailed
 from jobs.catalogue import DELIVER
 from jobs.step import NotYet, Step
+from objstore_events import dispatch, targets
+from objstore_events.models import EventTarget
+from objstore_events.senders import SendFailed
 from workers.context import Context
 from workers.registry import handles
 

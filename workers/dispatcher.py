@@ -18,9 +18,9 @@ from django.db import Error, connection
 
 from core import clock, failpoints
 from core.config import config
-from django_common import statements
 from jobs import queries
 from jobs.catalogue import FAMILIES, LONGEST_WAIT_S
+from objstore_django import statements
 from workers.gauges import Gauges
 from workers.tasks import Due, lying, publish
 

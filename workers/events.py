@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from events import checkpoint, delivery, fan_out
-from events.models import EventTarget
 from jobs.catalogue import DELIVER, EVENTS
 from jobs.enqueue import enqueue
 from jobs.models import FAILED, Job
 from jobs.step import Step
+from objstore_events import checkpoint, delivery, fan_out
+from objstore_events.models import EventTarget
 from workers.context import Context
 from workers.registry import handles
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 from core import clock
 from core.config import config
 from core.observability import metrics
-from django_common import statements
-from events import delivery
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
 from objects.tiers import report as tier_report
+from objstore_django import statements
+from objstore_events import delivery
 from replication import links
 from storage_nodes.cluster import exposure, survey
 from storage_nodes.models import Drive, Node

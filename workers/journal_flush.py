@@ -13,12 +13,12 @@ from celery.signals import worker_ready, worker_shutdown
 from django.db import Error, connection
 
 from core.errors import QuorumNotMet, StoreError
-from django_common import statements
 from jobs.catalogue import JOURNAL
 from jobs.step import NotYet
 from journal import files
 from journal import queries as rows
 from journal.format import Place
+from objstore_django import statements
 from workers import journal
 from workers.storage import Storage, run, storage
 

@@ -15,7 +15,6 @@ from django.db.models.functions import Now
 
 from core.errors import OperationAborted, TierUnavailable
 from core.io import deadline
-from django_common import statements
 from jobs import control
 from jobs.catalogue import Family
 from jobs.enqueue import enqueue
@@ -23,6 +22,7 @@ from jobs.models import FAILED, PAUSED, READY, Job
 from jobs.step import NotYet, Step
 from objects import blocking
 from objects.store import Store
+from objstore_django import statements
 from workers import stopping
 from workers.context import Context
 

@@ -14,13 +14,13 @@ from buckets.models import Bucket
 from buckets.values import BucketView
 from core import clock
 from core.errors import StaleRevision
-from django_common import statements
 from jobs.catalogue import LIFECYCLE
 from jobs.step import NotYet, Step
 from objects.lifecycle.actions import Action, plan
 from objects.lifecycle.expiry import expire
 from objects.lifecycle.selection import Position, pages
 from objects.maintenance import indexes
+from objstore_django import statements
 from workers.context import Context
 from workers.registry import handles
 

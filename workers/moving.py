@@ -14,7 +14,6 @@ from django.db import transaction
 from core import clock
 from core.errors import OperationAborted, StoreError
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import Family
 from jobs.step import NotYet, Step
 from objects.lifecycle.selection import PREFER_INDEXES
@@ -26,6 +25,7 @@ from objects.store import Store
 from objects.tiers import copies, transfers
 from objects.tiers.moves import Result
 from objects.tiers.registered import checked_tier
+from objstore_django import statements
 from workers import lanes, stopping
 
 log = logging.getLogger(__name__)

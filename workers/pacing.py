@@ -4,10 +4,10 @@ import time
 from collections.abc import Iterator
 
 from core import clock
-from django_common import statements
 from jobs.catalogue import ENCODE, FAMILIES, LONGEST_WAIT_S, REPAIR, Family
 from jobs.models import LEASED, READY, Job
 from jobs.step import NotYet, Step
+from objstore_django import statements
 
 # A longer wait is spent in the queue instead of in a worker.
 _LONGEST_SLEEP_S = 1.0

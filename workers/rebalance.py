@@ -10,10 +10,10 @@ from typing import Any
 
 from core import clock
 from core.config import config
-from django_common import statements
 from jobs.catalogue import LONGEST_WAIT_S, REBALANCE
 from jobs.enqueue import enqueue
 from jobs.step import Step
+from objstore_django import statements
 from storage_nodes.cluster import balance, draining
 from storage_nodes.cluster.balance import Load, Planner
 from storage_nodes.maintenance import layouts

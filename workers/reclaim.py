@@ -15,11 +15,11 @@ from core.errors import (
     StoreError,
 )
 from core.wording import counted
-from django_common import statements
 from jobs.catalogue import RECLAIM
 from jobs.step import NotYet, Step
 from objects.maintenance import rewrite
 from objects.tiers import copies
+from objstore_django import statements
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
 from workers import collect, compact, encode

@@ -17,7 +17,6 @@ from core.errors import (
     OperationAborted,
     StoreError,
 )
-from django_common import statements
 from jobs.catalogue import REWRAP
 from jobs.step import NotYet, Step
 from kms import control
@@ -29,6 +28,7 @@ from objects.metadata import wire
 from objects.metadata.found import Question
 from objects.services import tagging
 from objects.store import Store
+from objstore_django import statements
 from workers.context import Context
 from workers.registry import handles
 

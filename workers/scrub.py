@@ -17,10 +17,10 @@ from core.errors import (
     StoreError,
 )
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import SCRUB
 from jobs.step import Step
 from objects.tiers import upkeep
+from objstore_django import statements
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
 from storage_nodes.formats.shard_name import ShardName

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from django_common import statements
 from jobs.catalogue import USAGE
 from jobs.step import Step
+from objstore_django import statements
 from workers.context import Context
 from workers.registry import handles
 

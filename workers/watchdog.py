@@ -17,9 +17,9 @@ from celery.worker import state
 from django.db import Error, connection
 
 from core import clock
-from django_common import statements
 from jobs import queries
 from jobs.catalogue import FAMILIES
+from objstore_django import statements
 from workers import stopping
 
 log = logging.getLogger(__name__)

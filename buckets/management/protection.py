@@ -15,7 +15,7 @@ from buckets.configuration.object_lock import MODES, DefaultRetention
 from buckets.models import ENABLED
 from buckets.values import BucketView
 from core.errors import StoreError
-from django_common.commands import ACTOR, Options
+from objstore_django.commands import ACTOR, Options
 
 OPTIONS = ("encryption", "kms_key", "object_lock", "default_retention")
 

@@ -14,7 +14,7 @@ from django.urls import reverse
 from core.errors import AccountProblem
 from dashboard.access_forms import ApiForm
 from dashboard.api import Api
-from django_common.admin_base import StoreAdmin
+from objstore_django.admin_base import StoreAdmin
 from tenants.roles import Identity
 
 

@@ -12,7 +12,7 @@ from dashboard import iam_forms
 from dashboard.access_forms import ApiForm
 from dashboard.admin_site.base import ServiceAdmin, api_for
 from dashboard.views import EXPECTED_ERRORS, describe_error
-from django_common.admin_base import ReadOnlyAdmin
+from objstore_django.admin_base import ReadOnlyAdmin
 from tenants.iam.models import (
     IamGroup,
     IamRole,

@@ -7,8 +7,8 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from buckets.models import StorageClass
-from django_common.admin_base import ReadOnlyAdmin, actor
 from objects.tiers import control
+from objstore_django.admin_base import ReadOnlyAdmin, actor
 
 
 @admin.register(StorageClass)

@@ -11,8 +11,8 @@ from core import clock
 from core.errors import InvalidArgument
 from dashboard.router import page
 from dashboard.views import PageView
-from django_common import statements
 from jobs.catalogue import FAMILIES
+from objstore_django import statements
 
 PAGE_SIZE = 25
 STATES = {

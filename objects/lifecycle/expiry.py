@@ -13,10 +13,10 @@ from core import request_context
 from core.errors import StaleRevision
 from core.names import new_id
 from core.observability import metrics
-from django_common import statements
 from objects.lifecycle.actions import Action
 from objects.lifecycle.selection import Due, still_due
 from objects.lifecycle.transitions import move_bodies
+from objstore_django import statements
 
 # Keys locked by one transaction. An upload can have 10,000 parts, so each has its own.
 BATCH_KEYS = 256

@@ -10,9 +10,9 @@ from buckets.configuration.lifecycle import LifecycleConfiguration, VersionReten
 from buckets.values import BucketView
 from core import clock
 from core.errors import InvalidArgument
-from django_common import statements
 from objects.lifecycle.actions import plan
 from objects.lifecycle.selection import pages
+from objstore_django import statements
 
 TIME_LIMIT_S = 10.0
 MAX_OBJECTS = 1_000_000

@@ -15,10 +15,10 @@ from uuid import UUID
 
 from django.db import transaction
 
-from django_common import statements
 from objects.lifecycle.actions import Action
 from objects.maintenance.indexes import BY_AGE, DAY, SINCE, STATE
 from objects.services.listing import bounds
+from objstore_django import statements
 
 # Rows examined per page, whether due or not.
 PAGE_ROWS = 2000

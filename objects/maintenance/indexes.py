@@ -10,9 +10,9 @@ from __future__ import annotations
 
 from core.config import config
 from core.db import conninfo
-from django_common import statements
 from jobs.catalogue import INDEXES as INDEXES_JOB
 from jobs.enqueue import enqueue
+from objstore_django import statements
 
 # c: current object, m: current delete marker, n: noncurrent.
 STATE = "(CASE WHEN NOT is_latest THEN 'n' WHEN is_marker THEN 'm' ELSE 'c' END)"

@@ -18,7 +18,7 @@ from django.db import OperationalError, transaction
 from psycopg.errors import LockNotAvailable
 
 from core.failpoints import declare
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.maintenance.copies import Record
 from storage_nodes.maintenance.gather import Moved, Range
 from storage_nodes.maintenance.layouts import SegmentRow

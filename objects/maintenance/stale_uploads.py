@@ -15,7 +15,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from buckets.configuration.lifecycle import LifecycleConfiguration
-from django_common import statements
+from objstore_django import statements
 
 
 def stale_uploads(older_than_s: float, after: UUID, limit: int) -> list[UUID]:

@@ -13,7 +13,6 @@ from buckets.models import Bucket
 from core import request_context
 from core.errors import AccessDenied, InternalError, LimitExceeded, NoSuchEntity, StoreError
 from core.names import new_id
-from django_common import statements, trail
 from jobs import control
 from jobs.catalogue import BATCH
 from jobs.enqueue import enqueue
@@ -24,6 +23,7 @@ from objects.authorization import look_up
 from objects.services import batch, batch_prefix
 from objects.services.batch_prefix import PrefixOperation
 from objects.services.requester import Requester
+from objstore_django import statements, trail
 
 MAX_UNFINISHED_JOBS = 100
 MAX_REPORTED_ERRORS = 100

@@ -7,10 +7,10 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from uuid import UUID
 
-from django_common import statements
 from jobs.catalogue import SCRUB
 from jobs.models import Job
 from objects.metadata.wire import shown
+from objstore_django import statements
 from storage_nodes.cluster import exposure
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.maintenance import checks, layouts

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from uuid import UUID
 
-from django_common import statements
+from objstore_django import statements
 
 # One statement, so a concurrent fold is counted exactly once.
 _TOTALS = """

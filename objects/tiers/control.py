@@ -23,13 +23,13 @@ from core.errors import (
 )
 from core.io import bridge
 from core.names import check_bucket_name
-from django_common import statements
 from jobs.catalogue import REENCODE, SCRUB_REMOTE
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects.maintenance.indexes import BY_AGE, MOVING, STATE
 from objects.models import RemoteCopy
 from objects.tiers import relocation, remote
+from objstore_django import statements
 from storage_nodes.cluster import groups
 from storage_nodes.policy import policy
 from tenants import audit

@@ -17,7 +17,6 @@ from django.db.models.functions import Greatest, Now
 from core import clock
 from core.config import config
 from core.errors import IncompleteBody, TierUnavailable
-from django_common import statements
 from jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
 from jobs.enqueue import enqueue
 from objects.metadata.found import Found
@@ -26,6 +25,7 @@ from objects.store import Store
 from objects.tiers import remote, transfers
 from objects.tiers.registered import checked_tier
 from objects.tiers.stream import StoredRange
+from objstore_django import statements
 
 # Far longer than one blob may take. A copy that a transfer will resume is never abandoned.
 ABANDONED_AFTER = timedelta(hours=1)

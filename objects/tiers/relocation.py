@@ -16,9 +16,9 @@ from django.db.models.functions import Now
 from buckets.models import StorageClass
 from core.errors import BadFormat, OperationAborted, TierUnavailable
 from core.io import bridge
-from django_common import statements
 from objects.models import RemoteCopy
 from objects.tiers import copies, remote, upkeep
+from objstore_django import statements
 
 # Blobs that are read in full. Of all others, the presence and the length are checked.
 SAMPLE_BLOBS = 8

@@ -9,9 +9,9 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models.functions import Now
 
-from django_common import statements
 from objects.metadata.found import Found
 from objects.models import Transfer
+from objstore_django import statements
 
 _FIRST_RETRY_S = 15
 _LONGEST_RETRY_S = 3600

@@ -17,7 +17,6 @@ from django.db.models.functions import Coalesce, Now
 from core.config import config
 from core.db.pools import MISC
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import SCRUB_REMOTE
 from jobs.enqueue import enqueue
 from objects.metadata import wire
@@ -27,6 +26,7 @@ from objects.store import Store
 from objects.tiers import copies, moves
 from objects.tiers.registered import open_tier, remote_names
 from objects.tiers.state import Tiering
+from objstore_django import statements
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from django.http.response import HttpResponseBase
 
 from activity.recorder import Failure, Recorder
 from core.request_context import RequestContext
-from django_common import statements
+from objstore_django import statements
 from objstore_site.console.exchange import Message
 from rest import problems
 

@@ -15,9 +15,9 @@ from core import clock
 from core.config import Config
 from core.errors import CapabilityRefused, StoreError
 from core.version import VERSION
-from django_common import statements
 from kms import control
 from kms.models import KmsKey
+from objstore_django import statements
 from objstore_site.hosts import redundancy
 from objstore_site.hosts.findings import Finding
 from objstore_site.processes import safety

@@ -23,11 +23,11 @@ from buckets.models import Bucket
 from buckets.values import BucketView
 from core.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreError
 from core.observability import metrics
-from django_common import statements
 from jobs.step import NotYet
 from objects import blocking
 from objects.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
+from objstore_django import statements
 from replication.errors import Refused, reason_of
 from replication.importing.versions import Copy, RemoteVersion
 from replication.inventory import Entry, Report

@@ -11,8 +11,8 @@ import orjson
 
 from core.db.pools import MISC
 from core.errors import NoSuchKey
-from django_common import statements
 from objects.store import Store
+from objstore_django import statements
 from replication.changes import Change
 from replication.errors import Unavailable, reason_of
 from replication.inventory import Entry

@@ -7,7 +7,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from django_common.commands import TEN_YEARS_S
+from objstore_django.commands import TEN_YEARS_S
 from rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
 from rest.pagination import (
     filtered,

@@ -17,11 +17,11 @@ from buckets.configuration.notifications import (
     target_arn,
 )
 from buckets.values import BucketView
-from events import delivery, replay, targets
-from events.models import EventTarget
-from events.senders import Destination
 from objects.metadata.found import Found
 from objects.services import buckets
+from objstore_events import delivery, replay, targets
+from objstore_events.models import EventTarget
+from objstore_events.senders import Destination
 from rest.configuration import Json, Storage, part
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route

@@ -13,10 +13,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from core.errors import NoSuchEntity, OperationAborted
-from django_common.commands import TEN_YEARS_S
 from jobs import control, passes, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import OUTCOMES, STATES, Job, JobDone, JobFamily
+from objstore_django.commands import TEN_YEARS_S
 from rest.pagination import (
     PageQuery,
     filtered,

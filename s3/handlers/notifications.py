@@ -1,8 +1,8 @@
 """A bucket's notification rules. An empty configuration removes them."""
 
 from buckets.configuration.notifications import Notifications
-from events import targets
 from objects.store import Store
+from objstore_events import targets
 from s3.request.bodies import parsed, read_document
 from s3.request.subject import bucket_of
 from s3.shapes.notifications import notifications_result, parse_notifications

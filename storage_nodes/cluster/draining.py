@@ -12,11 +12,11 @@ from core.errors import (
     InvalidRequest,
 )
 from core.wording import counted
-from django_common import statements
 from jobs import control
 from jobs.catalogue import DEFAULT_POLICY, DRAIN
 from jobs.enqueue import enqueue
 from jobs.models import Job
+from objstore_django import statements
 from storage_nodes.cluster import default_policy
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, Node

@@ -9,8 +9,8 @@ from django.db.models import Q
 from core.errors import (
     InvalidArgument,
 )
-from django_common import statements
 from jobs import journal_placement
+from objstore_django import statements
 from storage_nodes.cluster.placement import machine_of
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.tolerance import losses_survived

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.policy_choice import best_for
 from storage_nodes.models import DefaultPolicy, Drive

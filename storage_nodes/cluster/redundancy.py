@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.models import Drive, Node
 
 # States of drives whose shards are put back elsewhere.

@@ -4,10 +4,10 @@ from typing import Any
 
 from django.db import transaction
 
-from django_common import statements
 from jobs.catalogue import RECLAIM
 from jobs.enqueue import enqueue
 from jobs.models import Job
+from objstore_django import statements
 from storage_nodes.maintenance.layouts import NEEDED
 from tenants import audit
 

@@ -14,8 +14,8 @@ from django.db import connection
 from core import clock
 from core.config import config
 from core.db.standbys import STANDBYS, Standbys
-from django_common import statements
 from jobs import feed_status
+from objstore_django import statements
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view

@@ -3,7 +3,7 @@
 from typing import Any
 
 from core.wording import counted
-from django_common.commands import table
+from objstore_django.commands import table
 
 _FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
 

@@ -7,10 +7,10 @@ from typing import Any
 from django.db import transaction
 
 from core.config import config
-from django_common import statements
 from jobs.catalogue import SCRUB
 from jobs.enqueue import enqueue
 from jobs.models import Job
+from objstore_django import statements
 from storage_nodes.maintenance.layouts import AT_REST, SegmentRow
 from storage_nodes.models import SegmentCheck
 from tenants import audit

@@ -14,7 +14,7 @@ from uuid import UUID
 
 from core.config import config
 from core.observability import metrics
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.policy import StoragePolicy, policy
 
 # Longer than any attempt lives: the broker's workers end a task after 7,000 s at most.

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from core.errors import StoreError
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.stores.base import ShardStore

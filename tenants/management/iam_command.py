@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 
 from core.config import config
 from core.errors import NoSuchEntity
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts
 from tenants.administration import iam
 from tenants.iam import entities, permissions

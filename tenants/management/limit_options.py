@@ -7,7 +7,7 @@ from argparse import ArgumentParser
 from django.core.management.base import CommandError
 
 from core.errors import InvalidArgument
-from django_common.commands import Options
+from objstore_django.commands import Options
 from tenants import limits
 
 _OPTIONS = {

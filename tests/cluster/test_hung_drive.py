@@ -21,8 +21,8 @@ import pytest
 
 from core import config as configuration
 from core.io import bridge
-from django_common import statements
 from journal import files as journal_files
+from objstore_django import statements
 from storage_nodes.formats.shard_name import ShardName
 from tests.support import power
 from tests.support.journals import begin, change, copy_changes

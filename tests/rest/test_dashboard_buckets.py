@@ -11,8 +11,8 @@ from django.test import Client
 from core.names import new_id
 from dashboard.pages.buckets import downloads, selection
 from dashboard.urls import urlpatterns
-from django_common import statements
-from events.models import EventTarget
+from objstore_django import statements
+from objstore_events.models import EventTarget
 from tests.rest.logins import logged_in
 from tests.support.console import opened, save
 

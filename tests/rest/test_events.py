@@ -8,10 +8,10 @@ from django.db.models.functions import Now
 from kombu import Connection, Queue
 
 from core import config
-from events import delivery, dispatch, senders
-from events.models import Delivery, EventTarget
 from jobs.step import NotYet
 from journal import feed
+from objstore_events import delivery, dispatch, senders
+from objstore_events.models import Delivery, EventTarget
 from tenants.models import Audit
 from tests.support.commands import run_json
 from tests.support.dripping import HTTP_BODY, HTTP_HEAD, dripping

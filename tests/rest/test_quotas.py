@@ -11,11 +11,11 @@ from core.db.pools import Lanes
 from core.errors import QuotaExceeded
 from core.io import bridge
 from core.observability import metrics
-from django_common import statements
 from objects.authorization import look_up
 from objects.ingest.draft import Draft
 from objects.metadata.commits import Commits, Row
 from objects.services import write
+from objstore_django import statements
 from replication.models import Link
 from tenants import limits
 from tenants.models import Audit

@@ -8,10 +8,10 @@ from django.db import connection, transaction
 
 from buckets import control
 from core import clock
-from django_common import statements
 from jobs.catalogue import REPLICATION_RESYNC, REPLICATION_VERIFY
 from jobs.enqueue import enqueue
 from jobs.models import FeedCursor
+from objstore_django import statements
 from replication import backlog, links
 from replication.errors import Refused
 from replication.models import Link, Selection, Tombstone, Transfer

@@ -8,8 +8,8 @@ from functools import partial
 
 import pytest
 
-from django_common import statements
 from jobs.models import FeedCursor
+from objstore_django import statements
 from replication import backlog, links
 from replication.models import Link, PlainReplica, Selection, Transfer
 from tests.rest.replicating import (

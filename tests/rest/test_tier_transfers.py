@@ -9,7 +9,6 @@ from django.db.models.functions import Now
 
 from core.io import bridge, deadline
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import FAMILIES, REENCODE, TRANSITION
 from jobs.enqueue import enqueue
 from jobs.models import Job
@@ -17,6 +16,7 @@ from objects import blocking
 from objects.models import Extent, RemoteCopy, Transfer
 from objects.tiers import copies, moves, remote, report
 from objects.tiers.registered import open_tier
+from objstore_django import statements
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, run_due, run_pass
 from tests.support.commands import run_json
 from tests.support.work import Claim, perform

@@ -18,12 +18,12 @@ from core.config import config, override
 from core.names import random_hex
 from core.observability import metrics
 from dashboard import attention
-from django_common import statements
 from jobs.models import Job
 from objects import blocking
 from objects.models import RemoteCopy, Transfer
 from objects.tiers import copies, moves, relocation, remote, report, upkeep
 from objects.tiers.backends.filesystem import PrivateFileSystemStorage
+from objstore_django import statements
 from objstore_site.hosts import redundancy
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, mark_journaled, run_due, run_pass
 from tests.support.commands import run_json

@@ -8,13 +8,13 @@ from django.db.models.functions import Now
 from core.config import override
 from core.io import bridge
 from core.names import random_hex
-from django_common import statements
-from events.records import event_name
 from jobs import passes
 from jobs.models import FAILED, Job
 from journal.changes import ObjectChange
 from objects.metadata.found import Question
 from objects.models import RemoteCopy, Transfer, Version
+from objstore_django import statements
+from objstore_events.records import event_name
 from tests.support.commands import run_json
 from tests.support.work import perform
 from workers.lifecycle import lifecycle

@@ -3,8 +3,8 @@
 from pathlib import Path
 from uuid import UUID
 
-from django_common import statements
 from jobs import journal_placement
+from objstore_django import statements
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive
 from storage_nodes.segment_models import Segment

@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import orjson
 
-from django_common import statements
 from journal.format import Decoder, Entry, JournalFooter, JournalHeader, Place
+from objstore_django import statements
 from storage_nodes.formats.shard_name import JournalName
 from tests.support.drives import MemoryStorage
 from tests.support.local_store import wait_for

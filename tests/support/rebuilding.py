@@ -14,9 +14,9 @@ from django.db import connection
 from buckets import control
 from core.io.streams import Whole
 from core.names import new_id
-from django_common import statements
 from objects.ingest.draft import UNCONDITIONAL, Draft
 from objects.services import copy, multipart, tagging
+from objstore_django import statements
 from storage_nodes.node.identity import FORMAT, IDENTITY
 from tenants import accounts, credentials
 from tests.support.drives import CLUSTER, MemoryStorage

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from core import config as configuration
-from events.recovery import restore_queue
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
+from objstore_events.recovery import restore_queue
 from storage_nodes.formats.shard_name import JournalName
 from tests.support import session
 from tests.support.drives import MemoryStorage, installed

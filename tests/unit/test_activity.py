@@ -11,7 +11,7 @@ from activity.models import CapacitySample, FailedRequest, TrafficSample
 from activity.recorder import WHOLE_STORE, Failure, Recorder
 from buckets import control
 from core import clock
-from django_common import statements
+from objstore_django import statements
 from tenants import accounts
 
 

@@ -11,7 +11,7 @@ from buckets import control
 from buckets.management import protection
 from buckets.models import FAST, STRICT, Bucket
 from core.config import config
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts, limits
 from tenants.management import limit_options
 

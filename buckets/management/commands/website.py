@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 from buckets import control
 from buckets.configuration.website import Website
 from core.config import config
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 
 
 class Command(NounCommand):

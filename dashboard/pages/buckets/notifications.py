@@ -16,7 +16,7 @@ from dashboard.pages.buckets.fields import (
     exact_text,
 )
 from dashboard.router import page
-from events.models import EventTarget
+from objstore_events.models import EventTarget
 from rest.configuration import Json
 
 

@@ -9,11 +9,11 @@ from uuid import UUID
 
 from django.core.management.base import CommandError
 
-from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from jobs import control, passes, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, Job, JobDone, JobFamily
 from jobs.progress_bar import wait_with_progress
+from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 
 BY_ID: dict[str, tuple[Callable[[Collection[UUID]], int], str, tuple[str, ...]]] = {
     "pause": (control.pause, "Pause jobs, keeping their progress.", ("ready", "leased")),

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options
 from jobs import feed_status
 from journal import feed
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 
 
 class Command(NounCommand):

@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options
 from kms import control
 from kms.models import KmsKey
 from kms.providers.base import PROVIDERS
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 
 
 class Command(NounCommand):

@@ -6,8 +6,8 @@ from datetime import timedelta
 from buckets import control
 from buckets.configuration.lifecycle import MAX_DAYS
 from core import clock
-from django_common.commands import Answer, NounCommand, Options, number, table
 from objects.lifecycle.preview import preview
+from objstore_django.commands import Answer, NounCommand, Options, number, table
 
 
 class Command(NounCommand):

@@ -8,9 +8,9 @@ from django.core.management.base import CommandError
 
 from buckets import default_policy
 from core.config import config
-from django_common.commands import ACTOR, Answer, Options
 from objects.tiers import verification
 from objects.tiers.registered import remote_names
+from objstore_django.commands import ACTOR, Answer, Options
 from objstore_site.hosts import joining, membership
 from objstore_site.local.complaint import Complaint
 from storage_nodes.maintenance.verify import text as verify_text

@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from core.config import config
-from django_common.commands import to_json
+from objstore_django.commands import to_json
 from objstore_site.hosts.doctor import examine
 
 

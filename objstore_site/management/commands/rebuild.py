@@ -20,10 +20,10 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from core.config import config, environment
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
-from events.recovery import restore_queue
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
 from journal.rebuild.server import serve
+from objstore_events.recovery import restore_queue
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home

@@ -8,8 +8,8 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from core.errors import StoreError
 from core.wording import counted
-from django_common.commands import ACTOR
 from jobs.progress_bar import wait_with_progress
+from objstore_django.commands import ACTOR
 from replication.importing.run import describe, start
 from replication.report_text import DIFFERS, differs, report_text
 

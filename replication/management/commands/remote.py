@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from core.settings import values
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from replication import remotes
 from replication.models import Remote
 

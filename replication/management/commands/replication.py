@@ -4,8 +4,8 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options
 from jobs.progress_bar import wait_with_progress
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from replication import links
 from replication.models import Link
 from replication.report_text import DIFFERS, differs, report_text

@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 from core.config import config
 from core.db.pools import Lanes
 from core.io import bridge
-from django_common.commands import number
+from objstore_django.commands import number
 from storage_nodes.cluster import drive_names
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.maintenance.verify import rows, text

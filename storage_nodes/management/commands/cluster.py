@@ -7,8 +7,8 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from core.config import config
-from django_common.commands import ACTOR, Answer, NounCommand, Options
 from jobs.progress_bar import wait_with_progress
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from storage_nodes.cluster import registration, space
 from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster import status_text as cluster_text

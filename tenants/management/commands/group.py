@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from django_common.commands import Answer, Options
+from objstore_django.commands import Answer, Options
 from tenants.iam import entities, permissions
 from tenants.iam.actors import Actor
 from tenants.iam.models import IamGroup

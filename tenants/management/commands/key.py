@@ -7,7 +7,7 @@ from datetime import timedelta
 from django.core.management.base import CommandError
 
 from core import clock
-from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
+from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from tenants import accounts, credentials, limits
 from tenants.management import limit_options
 from tenants.values import Issued, KeyView

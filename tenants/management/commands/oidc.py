@@ -7,7 +7,7 @@ from typing import Any
 
 from core.config import config
 from core.errors import NoSuchEntity
-from django_common.commands import ACTOR, Answer, Options
+from objstore_django.commands import ACTOR, Answer, Options
 from tenants.iam import entities, linked_logins, providers
 from tenants.iam.actors import Actor
 from tenants.iam.models import OidcProvider

@@ -7,7 +7,7 @@ from argparse import ArgumentParser
 from typing import Any
 
 from core.settings.values import without_time_units
-from django_common.commands import Answer, Options
+from objstore_django.commands import Answer, Options
 from tenants.iam import sessions
 from tenants.iam.models import IamRole
 from tenants.management.iam_command import IamCommand, actor_of, json_file

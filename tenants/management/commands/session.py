@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from core.errors import NoSuchEntity
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts
 from tenants.administration import iam
 from tenants.iam import sessions

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts, limits
 from tenants.management import limit_options
 

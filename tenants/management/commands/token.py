@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 
 from core import clock
 from core.config import config
-from django_common.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
+from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from tenants import accounts, tokens
 from tenants.models import ApiToken, Role
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.contrib.auth.models import User
 from django.core.management.base import CommandError
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from tenants import second_factor
 from tenants.models import SecondFactor
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from django_common.commands import ACTOR, Answer, Options
+from objstore_django.commands import ACTOR, Answer, Options
 from tenants import accounts
 from tenants.access import GRANTS
 from tenants.management.iam_command import IamCommand

@@ -13,7 +13,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from core.names import new_id
-from django_common.admin_lists import LongList
+from objstore_django.admin_lists import LongList
 from storage_nodes.models import Segment
 
 pytestmark = pytest.mark.django_db

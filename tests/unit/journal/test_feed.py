@@ -8,9 +8,9 @@ from django.core.management.base import CommandError
 
 from core.errors import InvalidArgument, ResyncRequired
 from core.observability import metrics
-from django_common import statements
 from jobs import feed_status
 from journal import feed, queries
+from objstore_django import statements
 from tenants import accounts
 from tests.support import session
 from tests.support.commands import run, run_json

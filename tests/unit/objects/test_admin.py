@@ -10,9 +10,9 @@ from django.test import RequestFactory
 from buckets.models import Bucket
 from core.clock import now
 from core.names import new_id
-from django_common.admin_lists import EstimatingPaginator
 from objects.admin import VersionAdmin
 from objects.models import Version
+from objstore_django.admin_lists import EstimatingPaginator
 from tenants.models import Tenant
 
 pytestmark = pytest.mark.django_db

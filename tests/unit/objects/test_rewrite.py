@@ -6,8 +6,8 @@ from uuid import UUID
 
 import pytest
 
-from django_common import statements
 from objects.maintenance import rewrite
+from objstore_django import statements
 
 CROWDED = UUID(int=1)
 SEGMENTS = 50

@@ -12,8 +12,8 @@ from django.core.management.base import CommandError
 
 from core import clock
 from core import config as configuration
-from django_common import statements
 from jobs.partitions import BY_DAY
+from objstore_django import statements
 from objstore_site.local import credentials as told
 from objstore_site.local.home import Home
 from storage_nodes.models import Drive, Node, Zone

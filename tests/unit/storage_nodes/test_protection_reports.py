@@ -6,7 +6,7 @@ import pytest
 
 from core.observability import metrics
 from dashboard import attention
-from django_common import statements
+from objstore_django import statements
 from storage_nodes.models import Node
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json

@@ -31,7 +31,7 @@ def drives(database: str) -> Iterator[MemoryStorage]:
 @pytest.fixture
 def journaled(database: str) -> None:
     """As if the journal had every change there will be."""
-    importlib.import_module("django_common.statements").changed(
+    importlib.import_module("objstore_django.statements").changed(
         "INSERT INTO journal_state (lineage, origin, number, snapshot, xid)"
         " VALUES (gen_random_uuid(), journal_origin(), 1, 1, '9223372036854775807')"
     )

@@ -7,8 +7,8 @@ import pytest
 from buckets import control
 from core.names import new_id
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import USAGE
+from objstore_django import statements
 from storage_nodes.models import Drive, Node, Zone
 from tenants import accounts
 from tests.support.work import owe

@@ -12,8 +12,8 @@ import pytest
 
 from core.errors import NodeUnreachable
 from core.io import bridge
-from django_common import statements
 from journal.files import drives_for
+from objstore_django import statements
 from storage_nodes.cluster.placement import place, replace
 from storage_nodes.formats.shard_name import JournalName, ShardName, first_copy
 from storage_nodes.maintenance import layouts

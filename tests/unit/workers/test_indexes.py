@@ -1,8 +1,8 @@
 """A large store gets new indexes from a job instead of from its migration."""
 
-from django_common import statements
 from jobs.models import Job
 from objects.maintenance import indexes
+from objstore_django import statements
 from workers.indexes import indexes as handler
 
 

@@ -11,8 +11,8 @@ import pytest
 from buckets import control
 from core import failpoints
 from core.errors import FailpointRaised
-from django_common import statements
 from journal import queries as rows
+from objstore_django import statements
 from storage_nodes.formats.shard_name import FileName, JournalName
 from tenants import accounts
 from tests.support.drives import MemoryStorage

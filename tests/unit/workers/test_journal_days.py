@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from django_common import statements
 from journal import queries as rows
+from objstore_django import statements
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes
 from tests.support.local_store import wait_for

@@ -2,7 +2,7 @@
 
 import psycopg
 
-from django_common import statements
+from objstore_django import statements
 from tests.support.journals import begin, change, copy_changes, files, kinds, reached
 from workers import journal
 from workers.journal_flush import flush

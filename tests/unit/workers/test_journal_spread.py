@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from core import clock
-from django_common import statements
 from jobs import journal_placement
 from jobs.models import Job
 from jobs.step import NotYet
+from objstore_django import statements
 from storage_nodes.cluster.fleet import AVOID_S, Avoided
 from tests.support.clock import FakeClock
 from tests.support.journals import begin, change, copy_changes, files

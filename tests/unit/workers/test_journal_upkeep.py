@@ -8,9 +8,9 @@ import pytest
 
 from core import clock
 from core.errors import QuorumNotMet
-from django_common import statements
 from jobs.models import Job
 from jobs.step import NotYet
+from objstore_django import statements
 from storage_nodes.formats.shard_name import FileName, JournalName
 from storage_nodes.maintenance import retired
 from tests.support.clock import FakeClock

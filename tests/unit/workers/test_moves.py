@@ -7,9 +7,9 @@ import pytest
 
 from core import failpoints
 from core.errors import FailpointRaised, InvalidRequest
-from django_common import statements
 from jobs.models import Job
 from jobs.step import NotYet
+from objstore_django import statements
 from storage_nodes.cluster import draining, exposure
 from storage_nodes.cluster import drives as drive_service
 from storage_nodes.formats.shard_file import HEADER_SIZE

@@ -7,9 +7,9 @@ import threading
 import psycopg
 import pytest
 
-from django_common import statements
 from jobs.catalogue import PARTITIONS
 from jobs.partitions import BY_DAY, DAYS_AHEAD
+from objstore_django import statements
 from tests.support.nodes import wait_until
 from tests.support.work import owe
 from workers.runner import run_job

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_common import statements
+from objstore_django import statements
 from workers.beat import queue_due
 
 pytestmark = pytest.mark.usefixtures("journaled")

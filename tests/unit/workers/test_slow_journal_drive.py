@@ -7,8 +7,8 @@ import asyncio
 import psycopg
 import pytest
 
-from django_common import statements
 from journal import files as journal_files
+from objstore_django import statements
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.formats.shard_name import FileName
 from tests.support.drives import MemoryStorage

@@ -13,8 +13,8 @@ from redis import Redis
 from core.config import config
 from core.names import new_id
 from core.observability import metrics
-from django_common import statements
 from jobs.catalogue import ENCODE, FAMILIES, SEAL, USAGE
+from objstore_django import statements
 from objstore_site.celery import app
 from tests.support.work import owe
 from workers.registry import handler_of

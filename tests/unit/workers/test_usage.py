@@ -9,8 +9,8 @@ from django.db import connection
 
 from buckets import control
 from core.names import new_id
-from django_common import statements
 from jobs.catalogue import USAGE
+from objstore_django import statements
 from tenants import accounts
 from tests.support.work import job, owe
 from workers.runner import Pace, run_job

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from core.errors import ConfigurationError
-from django_common import statements
 from journal.rebuild.rebuilding import rebuild
+from objstore_django import statements
 from storage_nodes.formats.shard_name import JournalName
 from tenants import accounts
 from tests.support import session

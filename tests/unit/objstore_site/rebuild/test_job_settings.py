@@ -2,11 +2,11 @@
 
 import pytest
 
-from django_common import statements
 from jobs import control
 from jobs.catalogue import DRAIN
 from jobs.enqueue import enqueue
 from jobs.models import Job, JobFamily
+from objstore_django import statements
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot

@@ -20,10 +20,10 @@ from django.core.management.base import CommandError
 from buckets import control
 from core import config as configuration
 from core.errors import ConfigurationError
-from django_common import statements
 from journal.format import parse_header
 from journal.rebuild.rebuilding import rebuild
 from objects.maintenance import stale_uploads
+from objstore_django import statements
 from storage_nodes.node import keyfile
 from storage_nodes.node.identity import FORMAT, IDENTITY
 from tenants import accounts

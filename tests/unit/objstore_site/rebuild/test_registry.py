@@ -8,10 +8,10 @@ from django.contrib.auth.models import Group, Permission, User
 from django.db import connection
 from django_otp.oath import totp
 
-from django_common import statements
 from jobs.models import Change
 from journal import queries, registry, schema, triggers
 from journal.rebuild import tables
+from objstore_django import statements
 from objstore_site import functions
 from storage_nodes.cluster import default_policy, policy_record
 from tenants import accounts, second_factor

@@ -9,9 +9,9 @@ import psycopg
 import pytest
 
 from core.names import new_id
-from django_common import statements
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
+from objstore_django import statements
 from storage_nodes.formats.shard_name import ShardName
 from tests.support.drives import CLUSTER, SealedPack
 from tests.support.journals import copy_changes

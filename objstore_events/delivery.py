@@ -12,8 +12,8 @@ from django.db.models.functions import Now
 from core import clock
 from core.config import config
 from core.observability import metrics
-from events.models import Delivery, EventTarget
-from events.senders import SendFailed
+from objstore_events.models import Delivery, EventTarget
+from objstore_events.senders import SendFailed
 from tenants import audit
 
 MAX_BACKOFF_S = 30

@@ -9,11 +9,11 @@ from typing import Any
 from buckets.values import BucketView
 from core import clock
 from core.errors import CursorExpired, InvalidArgument
-from django_common import statements
-from events import records
 from journal import feed
 from journal.changes import ObjectChange
 from journal.format import Place
+from objstore_django import statements
+from objstore_events import records
 
 # Changes are kept for at least this long.
 KEPT_S = 3 * 86_400

@@ -24,11 +24,11 @@ from core.errors import (
     NoSuchEntity,
 )
 from core.settings.redis_url import RedisAddress
-from events import fan_out
-from events.models import EventTarget
-from events.senders import SENDERS, Destination, Send, SendFailed
 from objects.metadata.found import Found
 from objects.services import buckets
+from objstore_events import fan_out
+from objstore_events.models import EventTarget
+from objstore_events.senders import SENDERS, Destination, Send, SendFailed
 from tenants import accounts, audit
 from tenants.keyring import keyring
 

@@ -6,9 +6,9 @@ from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from django_common.admin_base import ReadOnlyAdmin, actor
-from events import delivery
-from events.models import Checkpoint, Delivery, EventTarget, SavedDelivery, Subscription
+from objstore_django.admin_base import ReadOnlyAdmin, actor
+from objstore_events import delivery
+from objstore_events.models import Checkpoint, Delivery, EventTarget, SavedDelivery, Subscription
 
 
 @admin.register(EventTarget)

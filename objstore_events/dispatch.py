@@ -15,9 +15,9 @@ from django.db.models.functions import Now
 
 from core import clock
 from core.observability import metrics
-from events import delivery
-from events.models import Delivery, EventTarget
-from events.senders import Send, SendFailed
+from objstore_events import delivery
+from objstore_events.models import Delivery, EventTarget
+from objstore_events.senders import Send, SendFailed
 
 BATCH = 200
 # Requests to one webhook at a time. Retries get half of them, so new events always find one.

@@ -15,12 +15,12 @@ from django.db import transaction
 from buckets.configuration.notifications import Notifications
 from buckets.models import BucketDocument
 from core.errors import ResyncRequired
-from django_common import statements
-from events import records
-from events.models import Delivery, EventTarget, Subscription
 from jobs.models import FeedCursor
 from journal import feed
 from journal.changes import Change, ObjectChange, RowChange
+from objstore_django import statements
+from objstore_events import records
+from objstore_events.models import Delivery, EventTarget, Subscription
 from tenants import audit
 
 log = logging.getLogger(__name__)

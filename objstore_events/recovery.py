@@ -11,14 +11,14 @@ from uuid import UUID
 from psycopg.types.json import Jsonb
 
 from buckets.configuration.notifications import Notifications
-from events import fan_out, records
-from events.fan_out import Recipient
 from journal import changes
 from journal.changes import ObjectChange, RowChange
 from journal.format import Place
 from journal.rebuild.history import History
 from journal.rebuild.report import Report
 from journal.rebuild.tables import Connection
+from objstore_events import fan_out, records
+from objstore_events.fan_out import Recipient
 
 _TARGETS = """
     SELECT e.name, e.id, t.canonical_id, e.created

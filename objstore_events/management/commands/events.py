@@ -2,10 +2,10 @@
 
 from dataclasses import fields
 
-from django_common.commands import ACTOR, Answer, NounCommand, Options, number
-from events import delivery, targets
-from events.models import EventTarget
-from events.senders import Destination
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_events import delivery, targets
+from objstore_events.models import EventTarget
+from objstore_events.senders import Destination
 
 
 class Command(NounCommand):
