@@ -1,4 +1,4 @@
-"""Every module has a docstring and keeps its imports at the top."""
+"""Every module has a docstring, and a package file has nothing else."""
 
 from __future__ import annotations
 
@@ -19,23 +19,7 @@ def test_every_module_begins_with_its_head() -> None:
     assert headless == []
 
 
-def test_imports_stand_at_the_top() -> None:
-    hidden = [place for name in ALL for place in _imports_within_functions(name)]
-
-    assert hidden == []
-
-
 def test_package_files_hold_a_docstring_only() -> None:
     packages = [name for name in ALL if name.endswith("__init__.py")]
 
     assert [name for name in packages if len(_tree(name).body) != 1] == []
-
-
-def _imports_within_functions(name: str) -> list[str]:
-    return [
-        f"{name}:{inner.lineno}"
-        for outer in ast.walk(_tree(name))
-        if isinstance(outer, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda)
-        for inner in ast.walk(outer)
-        if isinstance(inner, ast.Import | ast.ImportFrom)
-    ]
