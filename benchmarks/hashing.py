@@ -20,8 +20,8 @@ import uvloop
 from core.hashing.md5 import Md5
 from core.io.malloc import keep_freed_buffers
 from objects.ingest.digests import Hashing
-from objects.ingest.draft import Draft
 from objects.ingest.hashed_together import Together
+from objects.values.draft import Draft
 
 BODIES = 32
 PIECE = 256 << 10

@@ -11,11 +11,11 @@ from buckets.configuration.replication import ReplicationConfiguration
 from buckets.values import BucketView
 from core.errors import DeadlineExceeded, NoSuchVersion
 from core.ranges import ByteRange
-from objects.metadata import wire
 from objects.metadata.found import Question
 from objects.models import Version
-from objects.services.read import Reading, open_stored, open_version
+from objects.services.versions.read import Reading, open_stored, open_version
 from objects.store import Store
+from objects.values import wire
 from replication import protection
 from replication.errors import Refused
 from replication.manifest import Checksum, Manifest

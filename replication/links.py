@@ -19,9 +19,10 @@ from jobs.catalogue import REPLICATION_VERIFY
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects.access.evaluator import evaluate
-from objects.access.request import AccessRequest, Client
+from objects.access.request import AccessRequest
 from objects.metadata.found import Found
 from objects.services import buckets
+from objects.values.client import Client
 from replication import backlog
 from replication.models import Link, Remote, Transfer
 from tenants import audit

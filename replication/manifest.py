@@ -11,8 +11,8 @@ from msgspec import Meta
 
 from core.errors import InvalidArgument
 from core.hashing.checksums import ALGORITHMS
-from objects.encryption.chunks import PIECE_BYTES, stored_size
-from objects.encryption.envelope import SSE_C
+from objects.values.chunks import PIECE_BYTES, stored_size
+from objects.values.envelope import SSE_C
 
 # Version 1 senders require exactly this, so later versions are listed in a header of their own.
 PROTOCOL = 1

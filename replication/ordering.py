@@ -12,7 +12,7 @@ from django.db.models import QuerySet
 from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
-from objects.lifecycle.selection import PREFER_INDEXES
+from objects.services.lifecycle.selection import PREFER_INDEXES
 from objstore_django import statements
 from replication.backlog import FAILED_AFTER
 from replication.models import SIZE_CLASSES, Link, Transfer

@@ -10,10 +10,10 @@ from buckets.configuration.encryption import SSE_KMS, BucketEncryption
 from buckets.configuration.replication import ReplicationRule
 from buckets.values import BucketView
 from core.errors import InvalidRequest
-from objects.encryption.envelope import SSE_C, EncryptionRequest, Envelope
-from objects.encryption.headers import check_context
-from objects.locking.state import Lock
 from objects.models import Version
+from objects.values.encryption_headers import check_context
+from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
+from objects.values.lock_state import Lock
 from replication.manifest import Encryption, Manifest, ObjectLock
 
 

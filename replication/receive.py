@@ -15,14 +15,14 @@ from core.errors import InvalidArgument, InvalidBucketState, RequestTimeTooSkewe
 from core.io.streams import Body
 from core.names import is_hex
 from objects.encryption import data_keys
-from objects.ingest.draft import Draft
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
-from objects.services.write import commit_taken, described, take_version
+from objects.services.versions.write import commit_taken, described, take_version
 from objects.store import Store
-from objects.validation import STORED_HEADERS, check_object
+from objects.values.draft import Draft
+from objects.values.validation import STORED_HEADERS, check_object
 from replication import protection
 from replication.manifest import Manifest
 

@@ -19,18 +19,19 @@ from core.db.pools import MISC
 from core.errors import BadDigest, NoSuchKey, NoSuchUpload
 from core.io.streams import EMPTY, Body
 from core.names import new_id
-from objects.encryption import chunks, data_keys
-from objects.ingest.draft import Draft
+from objects.encryption import data_keys
 from objects.metadata import queries
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, locations_of
 from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
-from objects.services import multipart
-from objects.services.quotas import check_room
-from objects.services.read import read_located
-from objects.services.write import commit_taken
+from objects.services.multipart_uploads import multipart
+from objects.services.versions.quotas import check_room
+from objects.services.versions.read import read_located
+from objects.services.versions.write import commit_taken
 from objects.store import Store
+from objects.values import chunks
+from objects.values.draft import Draft
 from replication import protection, receive
 from replication.manifest import Manifest, Progress
 

@@ -12,9 +12,9 @@ from buckets.values import BucketView
 from core.errors import StoreError
 from core.names import is_bucket_name
 from objects import blocking
-from objects.access_logs import delivery
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
+from objects.services.access_logs import delivery
 from objects.store import Store
 from rest import problems
 

@@ -16,10 +16,10 @@ from buckets import control
 from buckets.configuration.bucket import D
 from buckets.values import BucketView
 from core.errors import NoSuchConfiguration, PreconditionFailed
-from objects.access.request import Client
-from objects.conditions import names
 from objects.metadata.found import Found
 from objects.services import buckets
+from objects.values.client import Client
+from objects.values.conditions import names
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import DataView

@@ -6,13 +6,13 @@ from collections.abc import Collection, Mapping
 
 from buckets.configuration.acl import Acl
 from core.errors import InvalidArgument
-from objects.access.request import Client
-from objects.conditions import told_date
-from objects.encryption import headers as sse
-from objects.ingest.draft import Conditions, Draft
-from objects.locking import state as lock
 from objects.metadata.found import VersionView
-from objects.validation import content_md5, parse_tagging_header
+from objects.values import encryption_headers as sse
+from objects.values import lock_state as lock
+from objects.values.client import Client
+from objects.values.conditions import told_date
+from objects.values.draft import Conditions, Draft
+from objects.values.validation import content_md5, parse_tagging_header
 
 _METADATA = "x-amz-meta-"
 _STORED = (

@@ -9,10 +9,10 @@ from uuid import UUID
 
 from core.errors import StoreError
 from core.observability import metrics
-from objects import authorization
-from objects.access.request import ClientInfo
+from objects.access import authorization
 from objects.metadata.found import Found, Question
 from objects.store import Store
+from objects.values.client import ClientInfo
 
 P = ParamSpec("P")
 Service = Callable[Concatenate[Store, P], Coroutine[Any, Any, Found]]

@@ -17,7 +17,7 @@ from core.io import bridge, progress
 from core.io.streams import PIECE, SMALL, Body
 from core.io.unannounced import announced
 from objects import blocking
-from objects.services.read import Reading
+from objects.services.versions.read import Reading
 from objects.store import Store
 from rest.access_log import LoggedRequest
 from rest.views import call

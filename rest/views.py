@@ -24,11 +24,12 @@ from core.errors import InvalidURI
 from core.io.progress import StallWatchdog
 from core.names import new_id
 from core.request_context import RequestContext, acting_as
-from objects import authorization, blocking
-from objects.access.request import ClientInfo
+from objects import blocking
+from objects.access import authorization
 from objects.metadata.found import Found
 from objects.services.requester import Requester
 from objects.store import Store
+from objects.values.client import ClientInfo
 from rest import problems, rate_limits
 from rest.access_log import LoggedRequest, Outcome
 from rest.authentication import BearerAuthentication, ConsoleAuthentication
@@ -225,7 +226,7 @@ class DataView(ApiView):
         client: ClientInfo | None = None,
         tags: Mapping[str, str] | None = None,
     ) -> Found:
-        """`objects.authorization.authorize` for this request."""
+        """`objects.access.authorization.authorize` for this request."""
         found = call(
             rate_limits.observed(authorization.authorize),
             self.credential,

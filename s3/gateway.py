@@ -34,7 +34,7 @@ from core.errors import (
 from core.io.progress import StallWatchdog
 from core.io.streams import EMPTY, Whole
 from core.observability import metrics
-from objects.access_logs.delivery import is_logged
+from objects.services.access_logs.delivery import is_logged
 from objects.store import Store
 from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider

@@ -77,7 +77,7 @@ class Identity:
         return self.user
 
     def credential(self, tenant: str | None = None) -> str:
-        """The credential id that `objects.authorization` takes."""
+        """The credential id that `objects.access.authorization` takes."""
         user = self.acting_user(tenant)
         if isinstance(self.source, ApiToken):
             return token_credential(self.source.id, user.id)

@@ -12,8 +12,8 @@ from core.request_context import RequestContext, acting_as
 from jobs.catalogue import BATCH
 from jobs.step import GiveUp, Step
 from objects import blocking
-from objects.services import batch_prefix
-from objects.services.batch_jobs import Tally, parse_detail
+from objects.services.batches import batch_prefix
+from objects.services.batches.batch_jobs import Tally, parse_detail
 from workers.context import Context
 from workers.registry import handles
 

@@ -11,7 +11,7 @@ from core.observability import metrics
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
-from objects.tiers import report as tier_report
+from objects.services.tiers import report as tier_report
 from objstore_django import statements
 from objstore_events import delivery
 from replication import links

@@ -16,10 +16,10 @@ from core import clock
 from core.errors import StaleRevision
 from jobs.catalogue import LIFECYCLE
 from jobs.step import NotYet, Step
-from objects.lifecycle.actions import Action, plan
-from objects.lifecycle.expiry import expire
-from objects.lifecycle.selection import Position, pages
 from objects.maintenance import indexes
+from objects.services.lifecycle.actions import Action, plan
+from objects.services.lifecycle.expiry import expire
+from objects.services.lifecycle.selection import Position, pages
 from objstore_django import statements
 from workers.context import Context
 from workers.registry import handles

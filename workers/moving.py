@@ -16,15 +16,15 @@ from core.errors import OperationAborted, StoreError
 from core.observability import metrics
 from jobs.catalogue import Family
 from jobs.step import NotYet, Step
-from objects.lifecycle.selection import PREFER_INDEXES
 from objects.maintenance import indexes
-from objects.metadata import wire
 from objects.metadata.found import Found, Question
 from objects.models import Transfer
+from objects.services.lifecycle.selection import PREFER_INDEXES
+from objects.services.tiers.moves import Result
 from objects.store import Store
 from objects.tiers import copies, transfers
-from objects.tiers.moves import Result
 from objects.tiers.registered import checked_tier
+from objects.values import wire
 from objstore_django import statements
 from workers import lanes, stopping
 

@@ -9,7 +9,7 @@ from buckets.models import Bucket
 from buckets.values import BucketView
 from jobs.catalogue import REENCODE
 from jobs.step import Step
-from objects.tiers import moves
+from objects.services.tiers import moves
 from workers import moving
 from workers.context import Context
 from workers.registry import handles

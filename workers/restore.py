@@ -12,7 +12,8 @@ from typing import Any
 from jobs.catalogue import RESTORE
 from jobs.step import Step
 from objects.maintenance.indexes import RESTORING
-from objects.tiers import moves, transfers
+from objects.services.tiers import moves
+from objects.tiers import transfers
 from workers import lanes, moving
 from workers.context import Context
 from workers.registry import handles

@@ -24,10 +24,10 @@ from kms.models import KmsKey
 from kms.providers.base import LOCAL, PROVIDERS
 from objects import blocking
 from objects.encryption import data_keys
-from objects.metadata import wire
 from objects.metadata.found import Question
-from objects.services import tagging
+from objects.services.versions import tagging
 from objects.store import Store
+from objects.values import wire
 from objstore_django import statements
 from workers.context import Context
 from workers.registry import handles

@@ -19,7 +19,7 @@ from core.errors import (
 from core.observability import metrics
 from jobs.catalogue import SCRUB
 from jobs.step import Step
-from objects.tiers import upkeep
+from objects.services.tiers import upkeep
 from objstore_django import statements
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder

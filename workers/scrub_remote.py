@@ -17,7 +17,8 @@ from jobs.catalogue import SCRUB_REMOTE
 from jobs.step import Step
 from objects import blocking
 from objects.models import RemoteCopy
-from objects.tiers import copies, upkeep
+from objects.services.tiers import upkeep
+from objects.tiers import copies
 from objects.tiers.registered import checked_tier, remote_names
 from workers import lanes
 from workers.context import Context

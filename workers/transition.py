@@ -15,7 +15,8 @@ from jobs.step import Step
 from objects import blocking
 from objects.maintenance.indexes import MOVING
 from objects.models import RemoteCopy
-from objects.tiers import control, moves, transfers, upkeep
+from objects.services.tiers import control, moves, upkeep
+from objects.tiers import transfers
 from objects.tiers.registered import remote_names
 from workers import lanes, moving
 from workers.context import Context

@@ -17,7 +17,7 @@ MAX_PREFIX_BYTES = 512
 
 @dataclass(frozen=True)
 class BucketLogging(Document):
-    """Save it with `objects.access_logs.targets.configure`, which checks the target."""
+    """Save it with `objects.services.access_logs.targets.configure`, which checks the target."""
 
     KIND = "logging"
 

@@ -31,7 +31,7 @@ from kms import admin as kms
 from kms.models import KmsKey
 from objects import admin as objects
 from objects.models import Version
-from objects.services import usage
+from objects.services.reports import usage
 from tenants import admin as tenants
 from tenants.models import AccessKey, AccountUser, ApiToken, ConsoleAccount, Tenant
 

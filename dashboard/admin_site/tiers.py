@@ -7,7 +7,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from buckets.models import StorageClass
-from objects.tiers import control
+from objects.services.tiers import control
 from objstore_django.admin_base import ReadOnlyAdmin, actor
 
 

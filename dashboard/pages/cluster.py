@@ -12,7 +12,7 @@ from dashboard.router import page
 from dashboard.views import PageView
 from jobs.catalogue import DRAIN
 from jobs.models import Job
-from objects.services import durability_report
+from objects.services.reports import durability_report
 from storage_nodes.cluster import survey
 from storage_nodes.cluster.status import drive_line
 from storage_nodes.models import DefaultPolicy, Drive, Node

@@ -18,7 +18,7 @@ from dashboard.router import page
 from dashboard.templatetags.durations import duration
 from dashboard.templatetags.ui import number, size
 from dashboard.views import PageView
-from objects.services import usage
+from objects.services.reports import usage
 from tenants.models import Role
 
 # Seconds per step, and steps.

@@ -1,1 +1,1 @@
-"""The access evaluator. APIs use it through `objects.authorization`."""
+"""The access evaluator. APIs use it through `objects.access.authorization`."""

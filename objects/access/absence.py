@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from core.errors import AccessDenied, MethodNotAllowed, NoSuchKey, NoSuchVersion, StoreError
-from objects import authorization
-from objects.access.request import Client
-from objects.conditions import told_date
+from objects.access import authorization
 from objects.metadata.found import Found
+from objects.values.client import Client
+from objects.values.conditions import told_date
 
 
 def absence_error(found: Found, client: Client, method: str, key: str | None) -> StoreError:

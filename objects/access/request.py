@@ -3,45 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Protocol
+from dataclasses import dataclass
 from urllib.parse import unquote_plus
 
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core import clock
 from core.config import config
-from objects.locking.state import Lock
 from objects.metadata.found import VersionView
-from objects.validation import parse_tagging_header
+from objects.values.client import Client
+from objects.values.lock_state import Lock
+from objects.values.validation import parse_tagging_header
 from tenants.policy.parser import ARN_PREFIX
 from tenants.principal import Caller
 
 # Condition keys, in normalized spelling, that replace what the request says. None: absent.
 Overrides = Mapping[str, str | None]
-
-
-class Client(Protocol):
-    """An HTTP request, with S3's names for its lower-case headers and its query parameters."""
-
-    peer: str
-    secure: bool
-    headers: dict[str, str]
-    query: dict[str, str]
-    auth_type: str | None
-    signature_version: str | None
-
-
-@dataclass(kw_only=True, slots=True)
-class ClientInfo:
-    """A `Client` for APIs other than S3."""
-
-    peer: str = ""
-    secure: bool = False
-    auth_type: str | None = None
-    signature_version: str | None = None
-    headers: dict[str, str] = field(default_factory=dict)
-    query: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(slots=True)

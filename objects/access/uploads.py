@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from objects import authorization
-from objects.access.request import Client
-from objects.encryption import headers as sse
-from objects.locking.state import HEADERS, Lock
-from objects.metadata import queries, wire
+from objects.access import authorization
+from objects.metadata import queries
 from objects.metadata.found import Found
 from objects.store import Store
+from objects.values import encryption_headers as sse
+from objects.values import wire
+from objects.values.client import Client
+from objects.values.lock_state import HEADERS, Lock
 
 _JUDGED_HEADERS = sse.ALL | HEADERS
 

@@ -1,1 +1,1 @@
-"""Server access logs: one line per request, delivered as objects into a bucket."""
+"""Server access logs: one line per request, buffered until it is delivered."""

@@ -22,8 +22,8 @@ from kms import control
 from kms.keyring import Key, not_found
 from kms.names import DEFAULT_KEY, name_of
 from kms.wrapping import unwrap_key, wrap_key
-from objects.encryption.envelope import SSE_C, EncryptionRequest, Envelope
 from objects.store import Store
+from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
 
 _STORE_DEFAULT = EncryptionRequest(SSE_S3)
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from core.errors import DecryptionFailed
-from objects.encryption.chunks import Decryptor
 from objects.segments import Buffer, Stream
+from objects.values.chunks import Decryptor
 
 
 class DecryptingStream:

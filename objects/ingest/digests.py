@@ -17,8 +17,8 @@ from core.hashing import checksums
 from core.hashing.checksums import Hasher
 from core.hashing.md5 import Md5
 from core.io import progress
-from objects.ingest.draft import Draft
 from objects.ingest.hashed_together import Together
+from objects.values.draft import Draft
 
 # A thread's turn costs about as long as hashing 30 KiB: pieces are gathered to this before it.
 _GATHERED = 512 << 10

@@ -31,11 +31,11 @@ from core.errors import (
     StorageFull,
 )
 from core.io.streams import SMALL, Body, Whole
-from objects.encryption.chunks import Encryptor
 from objects.ingest.digests import Hashing, verify_small
-from objects.ingest.draft import Draft
 from objects.ingest.hashed_together import Together
 from objects.segments import Buffer, Payload, Segments, Stored
+from objects.values.chunks import Encryptor
+from objects.values.draft import Draft
 from storage_nodes.write.packs import LARGEST_PACKED
 
 RECEIVING = failpoints.declare(

@@ -15,10 +15,10 @@ from uuid import UUID
 import orjson
 
 from buckets.values import BucketView as BucketView
-from objects.encryption.envelope import Envelope
-from objects.locking.state import UNLOCKED, Lock
-from objects.metadata import wire
-from objects.tiers.state import UNTIERED, Tiering
+from objects.values import wire
+from objects.values.envelope import Envelope
+from objects.values.lock_state import UNLOCKED, Lock
+from objects.values.tier_state import UNTIERED, Tiering
 from storage_nodes.located import Located
 from tenants.principal import Caller
 

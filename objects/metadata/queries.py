@@ -8,8 +8,8 @@ from typing import Any
 from uuid import UUID
 
 from core.db.pools import MISC, Lanes
-from objects.encryption.envelope import Envelope
 from objects.metadata.extents import ExtentRow
+from objects.values.envelope import Envelope
 
 _UPLOAD = """
 SELECT id, bucket_id, key, initiated, headers, metadata, tags, acl, storage_class, storage_policy,

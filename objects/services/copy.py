@@ -21,20 +21,21 @@ from core.errors import InvalidRequest, NoSuchUpload, SlowDown
 from core.names import new_id
 from core.ranges import ByteRange
 from objects.encryption import data_keys
-from objects.encryption.envelope import SSE_C, EncryptionRequest, Envelope
 from objects.ingest.digests import Hashing
-from objects.ingest.draft import Draft, Written
-from objects.metadata import extents, queries, wire
+from objects.metadata import extents, queries
 from objects.metadata.commits import Outcome, Row
 from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
-from objects.services import read
-from objects.services.multipart import data_key_of, part_draft, part_row
-from objects.services.quotas import check_room
-from objects.services.version_bodies import Copied, StoredBytes
-from objects.services.write import commit_taken, described, take_stream, take_version
+from objects.services.multipart_uploads.multipart import data_key_of, part_draft, part_row
+from objects.services.versions import read
+from objects.services.versions.quotas import check_room
+from objects.services.versions.version_bodies import Copied, StoredBytes
+from objects.services.versions.write import commit_taken, described, take_stream, take_version
 from objects.store import Store
-from objects.validation import check_object
+from objects.values import wire
+from objects.values.draft import Draft, Written
+from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
+from objects.values.validation import check_object
 
 MAX_COPY_BYTES = 5 << 30
 # More extents than these are not shared: copies of copied parts would double them each time.

@@ -18,11 +18,11 @@ from core import clock, crypto
 from core.config import config
 from core.errors import AccessDenied, ConfigurationError, InvalidArgument
 from core.signing.sigv4_client import Signer
-from objects.authorization import authorize
-from objects.metadata import wire
+from objects.access.authorization import authorize
 from objects.metadata.found import Found
 from objects.services.requester import Requester
 from objects.store import Store
+from objects.values import wire
 from tenants.principal import SYSTEM, Caller, is_access_key
 
 MAX_EXPIRES_S = 604_800

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objects import authorization
-from objects.access.request import ClientInfo
+from objects.access import authorization
 from objects.metadata.found import BucketView, Found
 from objects.store import Store
+from objects.values.client import ClientInfo
 
 
 @dataclass(frozen=True, slots=True)

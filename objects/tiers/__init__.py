@@ -1,1 +1,1 @@
-"""Storage tiers: registering classes, moving versions between them, and restoring archives."""
+"""Remote tiers: their backends, and writing and reading remote copies."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from buckets.models import Bucket
 from core.config import Config
 from objects.models import RemoteCopy
-from objects.services import durability_report
+from objects.services.reports import durability_report
 from objstore_site.hosts.findings import Finding
 from storage_nodes.cluster import default_policy, exposure
 from storage_nodes.cluster.status_text import size_text

@@ -25,7 +25,7 @@ from core.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreE
 from core.observability import metrics
 from jobs.step import NotYet
 from objects import blocking
-from objects.lifecycle.selection import PREFER_INDEXES
+from objects.services.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
 from objstore_django import statements
 from replication.errors import Refused, reason_of

@@ -16,11 +16,11 @@ from buckets.values import BucketView
 from core.db.pools import MISC
 from core.errors import IncompleteBody, NoSuchBucket
 from core.io.streams import EMPTY
-from objects.authorization import look_up
+from objects.access.authorization import look_up
 from objects.metadata.found import Found
-from objects.services import tagging
+from objects.services.versions import tagging
 from objects.store import Store
-from objects.validation import STORED_HEADERS
+from objects.values.validation import STORED_HEADERS
 from replication import inventory, receive
 from replication.errors import Refused
 from replication.manifest import Encryption, Manifest, ObjectLock, Piece

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from buckets.values import BucketView
 from core.io.streams import Body
 from core.request_context import RequestContext, acting_as
-from objects.authorization import look_up
+from objects.access.authorization import look_up
 from objects.metadata.found import Found
 from objects.store import Store
 from replication import inventory

@@ -7,9 +7,9 @@ from contextlib import suppress
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
 from buckets.configuration.object_lock import MODES
 from core.errors import NoSuchObjectLockConfiguration
-from objects.encryption import headers as sse
-from objects.encryption.envelope import SSE_C
-from objects.locking.state import UNLOCKED, Lock, format_date, parse_date
+from objects.values import encryption_headers as sse
+from objects.values.envelope import SSE_C
+from objects.values.lock_state import UNLOCKED, Lock, format_date, parse_date
 from replication.errors import Refused
 from replication.manifest import Encryption, ObjectLock
 from replication.targets.http import RemoteBucket, xml_value

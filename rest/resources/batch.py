@@ -12,12 +12,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services import (
-    batch,
-    batch_jobs,
-    batch_prefix,
-)
-from objects.services.batch_plan import OPERATIONS, Item
+from objects.services.batches import batch, batch_jobs, batch_prefix
+from objects.services.batches.batch_plan import OPERATIONS, Item
 from rest.fields import AnyCaseChoice, Instant, Key
 from rest.pagination import Page, decode_cursor, encode_cursor
 from rest.router import route

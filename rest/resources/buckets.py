@@ -15,8 +15,8 @@ from buckets.models import FAST, STRICT, Bucket
 from core.config import config
 from core.errors import InvalidLocationConstraint
 from core.names import check_bucket_name
-from objects.locking.service import authorize_locked_bucket
 from objects.services import buckets
+from objects.services.versions.locking import authorize_locked_bucket
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape, Text

@@ -23,10 +23,10 @@ from buckets.configuration.tags import BucketTags
 from buckets.grantees import describe_acl
 from buckets.models import ENABLED, FAST, STRICT, SUSPENDED, Bucket
 from buckets.values import BucketView
-from objects.access.request import Client
-from objects.authorization import require
+from objects.access.authorization import require
 from objects.metadata.found import Found
 from objects.services import buckets
+from objects.values.client import Client
 from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
 from rest.configuration import Json, Storage, document, part
 from rest.resources.lifecycle import RetentionSerializer, parse_retention

@@ -10,7 +10,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.access.absence import absence_error
-from objects.services import durability_report
+from objects.services.reports import durability_report
 from rest.resources.objects import VersionQuery
 from rest.router import route
 from rest.serializers import Shape

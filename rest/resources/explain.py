@@ -7,7 +7,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services import simulation
+from objects.services.reports import simulation
 from rest.owners import NewOwned
 from rest.router import route
 from rest.serializers import Shape, Text

@@ -21,7 +21,7 @@ from buckets.configuration.lifecycle import (
     VersionRetention,
 )
 from core.errors import StoreError
-from objects.lifecycle.preview import preview
+from objects.services.lifecycle.preview import preview
 from rest.configuration import Json, document, part
 from rest.router import route
 from rest.serializers import Shape, Text

@@ -9,7 +9,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services import history, listing
+from objects.services.listings import history, listing
 from rest.fields import Instant
 from rest.pagination import Page, PageQuery, decode_cursor, encode_cursor
 from rest.router import route

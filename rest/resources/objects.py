@@ -17,19 +17,20 @@ from buckets.grantees import describe_acl
 from core import clock
 from core.io.streams import Body
 from core.ranges import content_range, parse_range
-from objects import authorization
+from objects.access import authorization
 from objects.access.absence import absence_error
 from objects.access.ownership import effective_acl, foreign_owner
-from objects.conditions import READ_HEADERS, judge_read, still_applies
-from objects.encryption import headers as sse
 from objects.encryption.data_keys import check_customer_key
-from objects.ingest.draft import Conditions
-from objects.locking.service import authorize_bypass, visible_lock
-from objects.locking.state import BYPASS
 from objects.metadata.found import Found, VersionView
-from objects.services import delete, history, read, tagging, write
+from objects.services.listings import history
+from objects.services.versions import delete, read, tagging, write
+from objects.services.versions.locking import authorize_bypass, visible_lock
 from objects.store import Store
-from objects.validation import check_object
+from objects.values import encryption_headers as sse
+from objects.values.conditions import READ_HEADERS, judge_read, still_applies
+from objects.values.draft import Conditions
+from objects.values.lock_state import BYPASS
+from objects.values.validation import check_object
 from rest import transfers
 from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
 from rest.fields import Instant

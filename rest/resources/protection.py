@@ -14,12 +14,12 @@ from buckets.configuration.object_lock import MODES, DefaultRetention
 from buckets.values import BucketView
 from core.errors import InvalidArgument, InvalidBucketState
 from core.names import check_key
-from objects import authorization
-from objects.access.request import Client
-from objects.locking import service
-from objects.locking.state import BYPASS, Lock, future_date
+from objects.access import authorization
 from objects.metadata.found import Found
 from objects.services import buckets
+from objects.services.versions import locking as service
+from objects.values.client import Client
+from objects.values.lock_state import BYPASS, Lock, future_date
 from rest import transfers
 from rest.configuration import Json, Storage, document, part
 from rest.fields import Instant

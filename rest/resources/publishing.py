@@ -15,8 +15,8 @@ from buckets.configuration.website import MAX_RULES, PROTOCOLS, RoutingRule, Web
 from buckets.values import BucketView
 from core.errors import AccessDenied
 from core.names import check_bucket_name
-from objects.access_logs import targets
 from objects.services import buckets
+from objects.services.access_logs import targets
 from rest.configuration import Json, Storage, document, part
 from rest.router import route
 from rest.serializers import Shape, Text

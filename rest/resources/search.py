@@ -7,10 +7,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services import (
-    search,
-)
-from objects.services.search_query import Query
+from objects.services.listings import search
+from objects.services.listings.search_query import Query
 from rest.fields import HeaderValue, Instant, Key
 from rest.pagination import PageQuery, decode_cursor, encode_cursor, page_of
 from rest.router import route

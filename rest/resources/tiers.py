@@ -8,7 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.access.absence import absence_error
-from objects.tiers import control, report, restore
+from objects.services.tiers import control, report, restore
 from rest.fields import Key
 from rest.pagination import page_of
 from rest.router import route

@@ -10,16 +10,13 @@ from rest_framework.response import Response
 
 from core.errors import InvalidArgument
 from core.io.streams import Body
-from objects.encryption import headers as sse
-from objects.ingest.draft import Draft
-from objects.locking import state as lock
-from objects.services import (
-    concurrent_upload,
-    multipart,
-)
+from objects.services.multipart_uploads import concurrent_upload, multipart
 from objects.services.requester import Requester
 from objects.store import Store
-from objects.validation import content_md5
+from objects.values import encryption_headers as sse
+from objects.values import lock_state as lock
+from objects.values.draft import Draft
+from objects.values.validation import content_md5
 from rest import transfers
 from rest.fields import HeaderValue, Key, url_lifetime
 from rest.object_headers import options_of

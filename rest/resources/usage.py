@@ -11,7 +11,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.models import Bucket
-from objects.services import usage
+from objects.services.reports import usage
 from rest.owners import TenantQuery
 from rest.pagination import (
     filtered,

@@ -7,10 +7,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services import (
-    batch,
-    history,
-)
+from objects.services.batches import batch
+from objects.services.listings import history
 from rest.fields import Key
 from rest.pagination import Page, PageQuery, decode_cursor, encode_cursor
 from rest.router import route

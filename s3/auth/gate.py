@@ -32,7 +32,7 @@ from core.errors import (
 from core.hashing.checksums import EMPTY_SHA256
 from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
-from objects.authorization import check_standing
+from objects.access.authorization import check_standing
 from objects.metadata.found import Found, Question
 from objects.rate_limits.limiter import RateLimiter
 from objects.services.presign import MAX_EXPIRES_S, signing_secret

@@ -1,7 +1,7 @@
 """What a caller may do to a bucket, and what follows when that has changed under a call.
 
 Here: the bucket's existence, its expected owner, the right to the operation, deciding once more.
-Not here: who signed (s3.auth.gate), policies (objects.authorization), the check at commit
+Not here: who signed (s3.auth.gate), policies (objects.access.authorization), the check at commit
 (objects).
 """
 
@@ -19,7 +19,7 @@ from core.errors import (
     UnknownOutcome,
 )
 from core.io.streams import SMALL, Whole
-from objects import authorization
+from objects.access import authorization
 from objects.metadata.found import Found, Question
 from objects.rate_limits.limiter import RateLimiter
 from s3.wire import Call, Operation

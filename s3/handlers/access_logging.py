@@ -1,7 +1,7 @@
 """A bucket's logging status."""
 
 from buckets.configuration.access_logging import BucketLogging
-from objects.access_logs import targets
+from objects.services.access_logs import targets
 from objects.store import Store
 from s3.request.bodies import parsed, read_document
 from s3.request.subject import bucket_of

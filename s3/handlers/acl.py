@@ -9,7 +9,7 @@ from buckets.grantees import describe_acl, resolve_acl
 from core.errors import AccessDenied, InvalidRequest, MissingSecurityHeader, UnexpectedContent
 from objects.access.ownership import effective_acl, foreign_owner
 from objects.services import buckets as bucket_service
-from objects.services import tagging
+from objects.services.versions import tagging
 from objects.store import Store
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing

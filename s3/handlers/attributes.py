@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument, InvalidRequest
-from objects.conditions import told_date
-from objects.encryption import headers as sse
 from objects.encryption.data_keys import check_customer_key
 from objects.store import Store
+from objects.values import encryption_headers as sse
+from objects.values.conditions import told_date
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing
 from s3.request.paging import number

@@ -12,8 +12,8 @@ from core.errors import (
     OwnershipControlsNotFoundError,
 )
 from core.names import check_bucket_name
-from objects.locking.service import authorize_locked_bucket
 from objects.services import buckets as bucket_service
+from objects.services.versions.locking import authorize_locked_bucket
 from objects.store import Store
 from s3.handlers import acl
 from s3.request.bodies import read_document

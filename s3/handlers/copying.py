@@ -20,16 +20,16 @@ from core.errors import (
 from core.hashing import checksums
 from core.names import check_key, is_bucket_name
 from core.ranges import ByteRange
-from objects import authorization
+from objects.access import authorization
 from objects.access.uploads import require_on_parts
-from objects.conditions import SOURCE_HEADERS, judge_source
 from objects.encryption import data_keys
-from objects.encryption import headers as sse
-from objects.ingest.draft import Draft
 from objects.metadata.found import Question
 from objects.services import copy
-from objects.services.write import policy_of_new
+from objects.services.versions.write import policy_of_new
 from objects.store import Store
+from objects.values import encryption_headers as sse
+from objects.values.conditions import SOURCE_HEADERS, judge_source
+from objects.values.draft import Draft
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers, new_version_header
 from s3.handlers.expiration import expiration_header

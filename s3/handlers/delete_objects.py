@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from core.errors import StoreError
 from core.names import check_key
-from objects import authorization
-from objects.ingest.draft import Conditions
-from objects.locking.service import authorize_bypass
-from objects.services import delete
-from objects.services.delete import Entry
+from objects.access import authorization
+from objects.services.versions import delete
+from objects.services.versions.delete import Entry
+from objects.services.versions.locking import authorize_bypass
 from objects.store import Store
+from objects.values.draft import Conditions
 from s3.request.bodies import parsed, read_document
 from s3.request.subject import bucket_of
 from s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete

@@ -8,10 +8,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from core.ranges import ByteRange
-from objects.conditions import told_date
-from objects.encryption import headers as sse
-from objects.encryption.envelope import EncryptionRequest, Envelope
-from objects.validation import STORED_HEADERS
+from objects.values import encryption_headers as sse
+from objects.values.conditions import told_date
+from objects.values.envelope import EncryptionRequest, Envelope
+from objects.values.validation import STORED_HEADERS
 from s3.wire import Header, header
 
 if TYPE_CHECKING:

@@ -1,7 +1,7 @@
 """What a request wants to keep with an object: one pass over its headers.
 
 Here: system headers, user metadata, tags, storage class, canned ACL, digests, conditions.
-Not here: their storing (objects), conditions of reads (objects.conditions).
+Not here: their storing (objects), conditions of reads (objects.values.conditions).
 
 Promise: a header that asks for something this store does not do is refused, never ignored.
 Header values are kept as they came, byte for byte (as Latin-1 text), and go back the same way.
@@ -16,15 +16,15 @@ from core.errors import (
     InvalidArgument,
     OperationNotImplemented,
 )
-from objects import authorization
-from objects.conditions import parse_http_date
-from objects.encryption import headers as sse
-from objects.encryption.envelope import SSE_C, EncryptionRequest
-from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft
-from objects.locking.state import HEADERS as LOCK_HEADERS
-from objects.locking.state import Lock
+from objects.access import authorization
 from objects.store import Store
-from objects.validation import (
+from objects.values import encryption_headers as sse
+from objects.values.conditions import parse_http_date
+from objects.values.draft import UNCONDITIONAL, Conditions, Draft
+from objects.values.envelope import SSE_C, EncryptionRequest
+from objects.values.lock_state import HEADERS as LOCK_HEADERS
+from objects.values.lock_state import Lock
+from objects.values.validation import (
     check_metadata,
     check_storage_class,
     content_md5,

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument
-from objects.services import listing, owners
+from objects.services.listings import listing, owners
 from objects.store import Store
 from s3.request.paging import limit, read_token, write_token
 from s3.request.subject import bucket_of

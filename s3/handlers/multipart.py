@@ -5,13 +5,14 @@ from __future__ import annotations
 from core.errors import InvalidArgument, InvalidRequest
 from core.hashing import checksums
 from core.names import is_hex
-from objects import authorization
+from objects.access import authorization
 from objects.access.uploads import require_on_parts
 from objects.encryption import data_keys
-from objects.encryption import headers as sse
-from objects.services import multipart, owners, uploads
-from objects.services.assembly import MAX_OBJECT_BYTES
+from objects.services.listings import owners
+from objects.services.multipart_uploads import multipart, uploads
+from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
+from objects.values import encryption_headers as sse
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers, new_version_header
 from s3.request.bodies import parsed, read_whole

@@ -2,10 +2,10 @@
 
 from buckets.configuration.object_lock import DefaultRetention
 from core.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
-from objects.locking import service
-from objects.locking.state import UNLOCKED
 from objects.services import buckets
+from objects.services.versions import locking as service
 from objects.store import Store
+from objects.values.lock_state import UNLOCKED
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing
 from s3.request.bodies import read_document

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 from core import clock
 from core.errors import InvalidPartNumber, InvalidRequest
 from core.ranges import ByteRange, content_range, parse_range
-from objects.conditions import READ_HEADERS, judge_read, still_applies
-from objects.encryption import headers as sse
 from objects.encryption.data_keys import check_customer_key
-from objects.locking.service import visible_lock
-from objects.services import durability, read
+from objects.services.reports import durability
+from objects.services.versions import read
+from objects.services.versions.locking import visible_lock
 from objects.store import Store
+from objects.values import encryption_headers as sse
+from objects.values.conditions import READ_HEADERS, judge_read, still_applies
 from s3.handlers.described import checksum_headers, described, encryption_headers, repeated_by_304
 from s3.handlers.existing import existing
 from s3.handlers.expiration import expiration_header

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from objects.locking.service import authorize_bypass
-from objects.services import delete, write
+from objects.services.versions import delete, write
+from objects.services.versions.locking import authorize_bypass
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers, new_version_header, version_header

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from objects import authorization
+from objects.access import authorization
 from objects.access.uploads import require_on_parts
-from objects.services import multipart, owners, uploads
+from objects.services.listings import owners
+from objects.services.multipart_uploads import multipart, uploads
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers

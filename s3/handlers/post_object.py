@@ -11,7 +11,7 @@ from core.io.unannounced import announced
 from core.names import check_key
 from core.observability import metrics
 from core.signing.sigv4_claim import ALGORITHM
-from objects.authorization import check_standing
+from objects.access.authorization import check_standing
 from objects.metadata.found import Question
 from objects.store import Store
 from s3.auth.judgement import Recheck, judge_or_count

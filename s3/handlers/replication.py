@@ -5,9 +5,9 @@ import msgspec
 from buckets.configuration.replication import ReplicationConfiguration
 from core import request_context
 from core.errors import ReplicationConfigurationNotFoundError
-from objects import authorization
-from objects.locking.state import Lock
+from objects.access import authorization
 from objects.store import Store
+from objects.values.lock_state import Lock
 from replication import framing, inventory, links
 from replication.backlog import ORIGIN
 from replication.manifest import DIGEST_HEADER, PROTOCOL, VERSIONS, VERSIONS_HEADER

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from objects.services.tiers import restore
 from objects.store import Store
-from objects.tiers import restore
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing
 from s3.request.bodies import read_document

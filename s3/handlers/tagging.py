@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from objects import authorization
-from objects.services import tagging
+from objects.access import authorization
+from objects.services.versions import tagging
 from objects.store import Store
 from s3.handlers.described import version_header
 from s3.handlers.existing import existing

@@ -13,7 +13,7 @@ from core.errors import (
     SignatureDoesNotMatch,
 )
 from core.signing import sigv4, sigv4_claim
-from objects.authorization import check_standing
+from objects.access.authorization import check_standing
 from objects.metadata.found import Question
 from objects.store import Store
 from s3.auth.gate import TOKEN

@@ -18,7 +18,7 @@ from core.errors import (
 )
 from core.hashing import checksums
 from core.io.streams import read_all
-from objects.validation import content_md5
+from objects.values.validation import content_md5
 from s3.shapes import xml
 from s3.wire import Call
 

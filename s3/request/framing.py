@@ -21,7 +21,7 @@ from core.hashing import checksums
 from core.io.streams import EMPTY, Body
 from core.io.unannounced import announced
 from core.signing import sigv4
-from objects.validation import check_size
+from objects.values.validation import check_size
 from s3.request.body import (
     Hashed,
     Incoming,

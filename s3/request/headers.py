@@ -1,7 +1,7 @@
 """The headers of a request: one text for each name, and which of them a handler gets to see.
 
 Here: joining what came in several lines, the limit of their size, dropping names of ours. Not here:
-what single headers mean (s3.handlers.drafts, objects.conditions), what of them is signed
+what single headers mean (s3.handlers.drafts, objects.values.conditions), what of them is signed
 (s3.auth.gate).
 """
 

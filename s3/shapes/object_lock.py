@@ -2,7 +2,14 @@
 
 from buckets.configuration.object_lock import MODES, DefaultRetention
 from core.errors import MalformedXML
-from objects.locking.state import HOLD_STATUS, UNLOCKED, Lock, format_date, future_date, parse_date
+from objects.values.lock_state import (
+    HOLD_STATUS,
+    UNLOCKED,
+    Lock,
+    format_date,
+    future_date,
+    parse_date,
+)
 from s3.shapes import xml
 from s3.shapes.rules import group, number, section
 from s3.shapes.xml import Node, element

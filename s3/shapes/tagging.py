@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from buckets.configuration.tags import BucketTags, tag_dict
 from core.errors import MalformedXML
-from objects.validation import object_tags
+from objects.values.validation import object_tags
 from s3.shapes import xml
 from s3.shapes.xml import element
 

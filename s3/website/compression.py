@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 from core.io.streams import read_all
 from objects.encryption import data_keys
 from objects.metadata.found import Found, VersionView
-from objects.services.version_bodies import Copied
+from objects.services.versions.version_bodies import Copied
 from objects.store import Store
 from s3.wire import Call
 

@@ -21,10 +21,10 @@ from core.errors import (
     StoreError,
 )
 from core.names import check_key
-from objects import authorization
-from objects.access.request import ClientInfo
+from objects.access import authorization
 from objects.metadata.found import Found, Question
 from objects.store import Store
+from objects.values.client import ClientInfo
 from s3.handlers import cors
 from s3.request.target import Hosts, decode
 from s3.website import pages

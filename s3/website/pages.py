@@ -7,11 +7,11 @@ import mimetypes
 from core import clock
 from core.errors import AccessDenied
 from core.ranges import ByteRange, content_range, parse_range
-from objects.conditions import judge_read, still_applies, told_date
-from objects.encryption.envelope import SSE_C
 from objects.metadata.found import Found, VersionView
-from objects.services import read
+from objects.services.versions import read
 from objects.store import Store
+from objects.values.conditions import judge_read, still_applies, told_date
+from objects.values.envelope import SSE_C
 from s3.website import compression
 from s3.wire import Call, Reply, header
 

@@ -7,8 +7,8 @@ from time import monotonic
 
 from buckets.values import BucketView
 from core.errors import StoreError
-from objects.access_logs import delivery
 from objects.access_logs.records import Record
+from objects.services.access_logs import delivery
 from objects.store import Store
 from s3.wire import Call, Reply
 

@@ -13,10 +13,10 @@ from core.names import random_hex
 from core.request_context import RequestContext, acting_as
 from jobs.models import Job
 from jobs.step import NotYet
-from objects.lifecycle.actions import plan
-from objects.lifecycle.expiry import expire
-from objects.lifecycle.selection import pages
 from objects.models import Version
+from objects.services.lifecycle.actions import plan
+from objects.services.lifecycle.expiry import expire
+from objects.services.lifecycle.selection import pages
 from replication import models, remotes
 from replication.models import Link, Transfer
 from tenants import credentials

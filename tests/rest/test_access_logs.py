@@ -9,8 +9,9 @@ import pytest
 from buckets import control
 from core.errors import SlowDown
 from core.io import bridge
-from objects.access_logs import buffer, delivery
-from objects.access_logs.targets import SERVICE
+from objects.access_logs import buffer
+from objects.services.access_logs import delivery
+from objects.services.access_logs.targets import SERVICE
 from tests.rest.boto import boto_client, read, refused
 from tests.rest.logins import logged_in
 from tests.support.commands import run_json

@@ -14,10 +14,10 @@ from core.io.streams import PIECE, Whole
 from core.io.unannounced import announced
 from core.names import random_hex
 from kms import control as kms
-from objects.access.request import ClientInfo
-from objects.encryption import headers as sse
 from objects.ingest.intake import Budget, Intake
 from objects.models import Version
+from objects.values import encryption_headers as sse
+from objects.values.client import ClientInfo
 from replication.models import Link, Transfer
 from tests.rest.boto import boto_client, read, refused, upload_parts
 from tests.rest.replicating import link, run

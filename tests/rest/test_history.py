@@ -4,7 +4,7 @@ import pytest
 
 from buckets import control
 from objects.models import Version
-from objects.services import history
+from objects.services.listings import history
 from tests.rest.objects import all_keys, allow, backdate, contents, put
 from workers.runner import run_job
 

@@ -11,10 +11,10 @@ from buckets.configuration.object_lock import DefaultRetention
 from core import clock
 from core.io import bridge
 from core.names import random_hex
-from objects.locking.state import BYPASS, parse_date
 from objects.metadata.commits import Row
 from objects.metadata.found import Question
 from objects.models import Version
+from objects.values.lock_state import BYPASS, parse_date
 from replication.models import Link, Transfer
 from tests.rest.boto import boto_client, read, refused, upload_parts
 from tests.rest.logins import logged_in

@@ -11,10 +11,10 @@ from core.db.pools import Lanes
 from core.errors import QuotaExceeded
 from core.io import bridge
 from core.observability import metrics
-from objects.authorization import look_up
-from objects.ingest.draft import Draft
+from objects.access.authorization import look_up
 from objects.metadata.commits import Commits, Row
-from objects.services import write
+from objects.services.versions import write
+from objects.values.draft import Draft
 from objstore_django import statements
 from replication.models import Link
 from tenants import limits

@@ -3,7 +3,7 @@
 import pytest
 
 from buckets import control
-from objects.services import search
+from objects.services.listings import search
 from tests.rest.objects import all_keys, allow, backdate, put
 
 

@@ -11,7 +11,8 @@ from core.errors import InvalidArgument, TierUnavailable
 from core.io import bridge
 from core.names import random_hex
 from objects.models import RemoteCopy
-from objects.tiers import control, remote
+from objects.services.tiers import control
+from objects.tiers import remote
 from objects.tiers.backends import sftp
 from tests.rest.tiered import CONTENT, Tiered, collect, run_pass
 from tests.support.nodes import wait_until

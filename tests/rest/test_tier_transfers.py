@@ -14,7 +14,8 @@ from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects import blocking
 from objects.models import Extent, RemoteCopy, Transfer
-from objects.tiers import copies, moves, remote, report
+from objects.services.tiers import moves, report
+from objects.tiers import copies, remote
 from objects.tiers.registered import open_tier
 from objstore_django import statements
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, run_due, run_pass

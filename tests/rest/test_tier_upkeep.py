@@ -21,7 +21,8 @@ from dashboard import attention
 from jobs.models import Job
 from objects import blocking
 from objects.models import RemoteCopy, Transfer
-from objects.tiers import copies, moves, relocation, remote, report, upkeep
+from objects.services.tiers import moves, relocation, report, upkeep
+from objects.tiers import copies, remote
 from objects.tiers.backends.filesystem import PrivateFileSystemStorage
 from objstore_django import statements
 from objstore_site.hosts import redundancy

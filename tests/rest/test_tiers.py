@@ -14,8 +14,9 @@ from core.io import bridge
 from core.names import new_id
 from objects import blocking
 from objects.models import RemoteCopy, Version
-from objects.services import read
-from objects.tiers import copies, moves, remote
+from objects.services.tiers import moves
+from objects.services.versions import read
+from objects.tiers import copies, remote
 from storage_nodes.models import Drive, Node, Zone
 from tests.rest.boto import boto_client, refused
 from tests.rest.tiered import CONTENT, RESTORE, Tiered, collect, finish, run_pass

@@ -11,10 +11,10 @@ import psycopg
 
 from core.config import config
 from core.names import new_id
-from objects.ingest.draft import Conditions, Draft
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
-from objects.services.write import described
+from objects.services.versions.write import described
+from objects.values.draft import Conditions, Draft
 from tests.support.namespace import Namespace
 
 IF_ABSENT = Conditions(if_none_match="*")

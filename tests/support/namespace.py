@@ -20,12 +20,12 @@ from core.errors import NotEnoughShards, SegmentClosed
 from core.io.streams import Whole
 from core.names import new_id, random_hex
 from core.ranges import ByteRange
-from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft, Written
 from objects.metadata.found import Found, Question
 from objects.segments import Located, Payload, Refresh, Stored
-from objects.services import delete, read, write
-from objects.services.delete import Deleted
+from objects.services.versions import delete, read, write
+from objects.services.versions.delete import Deleted
 from objects.store import Store
+from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
 from tenants import accounts
 
 T = TypeVar("T")

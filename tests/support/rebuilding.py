@@ -14,8 +14,10 @@ from django.db import connection
 from buckets import control
 from core.io.streams import Whole
 from core.names import new_id
-from objects.ingest.draft import UNCONDITIONAL, Draft
-from objects.services import copy, multipart, tagging
+from objects.services import copy
+from objects.services.multipart_uploads import multipart
+from objects.services.versions import tagging
+from objects.values.draft import UNCONDITIONAL, Draft
 from objstore_django import statements
 from storage_nodes.node.identity import FORMAT, IDENTITY
 from tenants import accounts, credentials

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from core.io.streams import Whole
-from objects.ingest.draft import UNCONDITIONAL, Conditions, Draft, Written
-from objects.services import multipart
+from objects.services.multipart_uploads import multipart
+from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
 from tests.support.namespace import Namespace
 
 

@@ -23,7 +23,7 @@ from dashboard.pages.buckets.fields import (
 from dashboard.pages.buckets.protection import RetentionForm
 from dashboard.router import page
 from dashboard.views import describe_error, errors_into
-from objects.locking.state import Lock
+from objects.values.lock_state import Lock
 from rest.configuration import Json
 from rest.fields import HeaderValue
 

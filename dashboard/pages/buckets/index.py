@@ -22,7 +22,7 @@ from dashboard.pages.buckets.fields import (
 )
 from dashboard.router import page
 from dashboard.views import PageView, errors_into
-from objects.services import usage
+from objects.services.reports import usage
 from rest.configuration import Json
 from tenants.models import Role
 

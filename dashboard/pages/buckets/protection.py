@@ -15,7 +15,7 @@ from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
 from dashboard.pages.buckets.fields import choices, date_field, flag, number
 from dashboard.router import page
 from kms import control as kms
-from objects.locking.state import BYPASS
+from objects.values.lock_state import BYPASS
 from rest.configuration import Json
 
 _MODES = [

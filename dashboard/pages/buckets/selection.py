@@ -24,7 +24,7 @@ from dashboard.pages.buckets.fields import (
 )
 from dashboard.router import page
 from dashboard.views import errors_into
-from objects.services.batch import MAX_ITEMS
+from objects.services.batches.batch import MAX_ITEMS
 from rest.configuration import Json
 
 UNDO_SESSION_KEY = "dashboard_undo"

@@ -7,7 +7,7 @@ from django.db import transaction
 from buckets import control
 from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
 from core.errors import AccessDenied
-from objects.access_logs import targets
+from objects.services.access_logs import targets
 from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 from buckets import control
 from buckets.configuration.lifecycle import MAX_DAYS
 from core import clock
-from objects.lifecycle.preview import preview
+from objects.services.lifecycle.preview import preview
 from objstore_django.commands import Answer, NounCommand, Options, number, table
 
 

@@ -9,11 +9,12 @@ from django.core.management.base import CommandError
 from buckets.configuration.object_lock import MODES
 from core.errors import NoSuchBucket
 from core.names import check_key
-from objects import authorization, blocking
-from objects.access.request import ClientInfo
-from objects.locking import service
-from objects.locking.state import BYPASS, UNLOCKED, Lock, future_date, parse_date
+from objects import blocking
+from objects.access import authorization
 from objects.metadata.found import Found
+from objects.services.versions import locking as service
+from objects.values.client import ClientInfo
+from objects.values.lock_state import BYPASS, UNLOCKED, Lock, future_date, parse_date
 from objstore_django.commands import Answer, NounCommand, Options
 from tenants.principal import SYSTEM
 

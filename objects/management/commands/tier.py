@@ -13,7 +13,7 @@ from tqdm import tqdm
 from buckets.models import StorageClass
 from jobs import passes
 from jobs.models import Job, JobDone
-from objects.tiers import control, report
+from objects.services.tiers import control, report
 from objects.tiers.backends.opening import BACKENDS
 from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number
 from tenants import accounts

@@ -8,7 +8,7 @@ from django.core.management.base import CommandError
 
 from buckets import default_policy
 from core.config import config
-from objects.tiers import verification
+from objects.services.tiers import verification
 from objects.tiers.registered import remote_names
 from objstore_django.commands import ACTOR, Answer, Options
 from objstore_site.hosts import joining, membership

@@ -9,7 +9,7 @@ import pytest
 from core import clock
 from core.errors import EntityTooLarge
 from objects.metadata.queries import Part, Upload
-from objects.services.assembly import MAX_OBJECT_BYTES, assemble
+from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES, assemble
 from tests.support.uploads import Listed
 
 PART = 5 << 30

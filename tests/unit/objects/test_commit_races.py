@@ -9,7 +9,7 @@ import pytest
 
 from core.errors import SlowDown
 from core.names import new_id
-from objects.ingest.draft import Conditions
+from objects.values.draft import Conditions
 from tests.support.commits import IF_ABSENT, counted, holding, outcomes, row
 from tests.support.namespace import Namespace, namespace
 

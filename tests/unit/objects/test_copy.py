@@ -12,9 +12,11 @@ from core.errors import InvalidRequest, NoSuchKey, NoSuchVersion, SlowDown
 from core.hashing import checksums
 from core.names import new_id
 from core.ranges import ByteRange
-from objects.ingest.draft import UNCONDITIONAL, Draft, Written
 from objects.metadata.extents import ExtentRow, cut
-from objects.services import copy, multipart, tagging
+from objects.services import copy
+from objects.services.multipart_uploads import multipart
+from objects.services.versions import tagging
+from objects.values.draft import UNCONDITIONAL, Draft, Written
 from tests.support.namespace import Namespace
 from tests.support.uploads import Listed, begin
 

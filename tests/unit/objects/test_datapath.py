@@ -11,8 +11,11 @@ import pytest
 from core.errors import StoreError
 from core.io.streams import Whole
 from core.ranges import ByteRange
-from objects.ingest.draft import UNCONDITIONAL, Draft
-from objects.services import copy, durability, multipart, write
+from objects.services import copy
+from objects.services.multipart_uploads import multipart
+from objects.services.reports import durability
+from objects.services.versions import write
+from objects.values.draft import UNCONDITIONAL, Draft
 from tests.support.datapath import DataPath, datapath
 from tests.support.segments import until
 from tests.support.uploads import Listed

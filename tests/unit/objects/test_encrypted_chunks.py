@@ -9,9 +9,9 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from core.errors import BadFormat, DecryptionFailed, IncompleteBody
-from objects.encryption.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor, Encryptor, stored_size
 from objects.encryption.data_keys import DataKey, check_customer_key
-from objects.encryption.envelope import Envelope
+from objects.values.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor, Encryptor, stored_size
+from objects.values.envelope import Envelope
 from tests.support.repository import REPOSITORY
 
 KEY = bytes(range(32))

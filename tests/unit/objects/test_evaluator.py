@@ -7,7 +7,8 @@ import pytest
 
 from core.errors import MalformedPolicy
 from objects.access.evaluator import evaluate
-from objects.access.request import AccessRequest, ClientInfo
+from objects.access.request import AccessRequest
+from objects.values.client import ClientInfo
 from s3.operations import TABLE
 from tenants.access import grant
 from tenants.callers import scope_policy

@@ -14,8 +14,8 @@ from core.errors import BadDigest
 from core.hashing.md5 import Unusable
 from core.observability import metrics
 from objects.ingest.digests import Hashing
-from objects.ingest.draft import Draft
 from objects.ingest.hashed_together import Together
+from objects.values.draft import Draft
 from tests.support.nodes import eventually
 
 LOAD = 1 << 20

@@ -15,8 +15,8 @@ from core.db.pools import LISTING
 from core.errors import InvalidArgument
 from core.names import new_id
 from objects.metadata.found import BucketView
-from objects.services import listing
-from objects.services.listing import after_prefix, bounds
+from objects.services.listings import listing
+from objects.services.listings.listing import after_prefix, bounds
 from tests.support.namespace import Namespace, Stories
 
 # Few characters, so that prefixes and delimiters meet; the highest code points of each length.

@@ -1,7 +1,8 @@
 """Recorded positions of deleted versions: exact while they last, and replaced by the id's time."""
 
 from core.names import made_at, new_id
-from objects.services import listing, write
+from objects.services.listings import listing
+from objects.services.versions import write
 
 
 async def versions_after(space, marker):

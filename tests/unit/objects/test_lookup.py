@@ -9,8 +9,8 @@ import pytest
 from buckets import control
 from core.errors import InvalidArgument
 from core.names import new_id
-from objects.metadata import wire
 from objects.metadata.found import Question
+from objects.values import wire
 from tests.support.namespace import Namespace
 
 

@@ -16,8 +16,8 @@ from core.errors import (
     PreconditionFailed,
 )
 from core.ranges import ByteRange
-from objects.ingest.draft import Conditions
-from objects.services import uploads
+from objects.services.multipart_uploads import uploads
+from objects.values.draft import Conditions
 from tests.support.namespace import Namespace, namespace
 from tests.support.uploads import Listed, Upload, begin, leftovers
 

@@ -9,10 +9,11 @@ from core.errors import AccessDenied, InvalidAccessKeyId, NoSuchBucket, StoreErr
 from core.io import bridge
 from core.io.streams import Whole
 from objects import blocking
-from objects.authorization import authorize
-from objects.ingest.draft import Draft
+from objects.access.authorization import authorize
 from objects.models import Version
-from objects.services import buckets, write
+from objects.services import buckets
+from objects.services.versions import write
+from objects.values.draft import Draft
 from tenants import accounts, credentials
 from tenants.models import AccountUser, ApiToken, ConsoleAccount
 from tenants.principal import SYSTEM, console_credential, token_credential

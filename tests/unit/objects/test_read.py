@@ -11,7 +11,8 @@ from core.names import new_id
 from core.ranges import ByteRange
 from objects.metadata.found import Found
 from objects.segments import Located
-from objects.services import durability, read
+from objects.services.reports import durability
+from objects.services.versions import read
 from tests.support.namespace import MiB, Namespace, drained
 
 

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 
 from core.errors import NoSuchKey, PreconditionFailed, StoreError
-from objects.ingest.draft import Conditions
-from objects.services import listing
+from objects.services.listings import listing
+from objects.values.draft import Conditions
 from tests.support.namespace import Namespace, Stories
 
 KEYS = ("a", "a/", "b")

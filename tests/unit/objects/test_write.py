@@ -17,9 +17,9 @@ from core.errors import (
 )
 from core.hashing import checksums
 from core.io.streams import PIECE, Whole
-from objects.ingest.draft import Draft
 from objects.ingest.intake import Budget
-from objects.services import write
+from objects.services.versions import write
+from objects.values.draft import Draft
 from tests.support.namespace import Claim, MiB, Namespace, Refusing, namespace
 
 

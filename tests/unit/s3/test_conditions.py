@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from core.errors import NotModified, PreconditionFailed
-from objects.conditions import (
+from objects.values.conditions import (
     http_date,
     judge_read,
     judge_source,

@@ -10,7 +10,7 @@ from core.errors import (
     MetadataTooLarge,
     OperationNotImplemented,
 )
-from objects.validation import parse_tagging_header
+from objects.values.validation import parse_tagging_header
 from s3.handlers import drafts
 from s3.request.bodies import checksum_claim, content_md5
 

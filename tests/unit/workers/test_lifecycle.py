@@ -12,11 +12,11 @@ from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRul
 from core import clock
 from core.errors import StaleRevision
 from core.names import random_hex
-from objects.lifecycle import selection
-from objects.lifecycle.actions import plan
-from objects.lifecycle.expiry import expire
-from objects.lifecycle.preview import preview
 from objects.models import Upload, Version
+from objects.services.lifecycle import selection
+from objects.services.lifecycle.actions import plan
+from objects.services.lifecycle.expiry import expire
+from objects.services.lifecycle.preview import preview
 from tests.support.commands import run_json
 from tests.support.house import House
 from workers.lifecycle import lifecycle

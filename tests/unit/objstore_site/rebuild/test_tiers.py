@@ -1,6 +1,7 @@
 """Moves, remote copies and restores survive a rebuild."""
 
-from objects.tiers import control, moves, remote, restore
+from objects.services.tiers import control, moves, restore
+from objects.tiers import remote
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
 

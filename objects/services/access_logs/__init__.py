@@ -1,0 +1,1 @@
+"""Delivering access logs to their target buckets."""

@@ -1,0 +1,1 @@
+"""Operations on many objects, in one request or as a job."""

@@ -1,0 +1,196 @@
+"""Deletes, copies, moves and restores many objects: each by itself, or all in one transaction.
+
+A move is always one transaction, which fails if the source is no longer the version it copied.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+from core.errors import InvalidArgument, InvalidRequest, PreconditionFailed, SlowDown, StoreError
+from core.io import progress
+from objects.metadata.commits import Outcome
+from objects.metadata.outcomes import refusal
+from objects.services.batches.batch_log import log_items
+from objects.services.batches.batch_plan import Item, Plan, plan
+from objects.services.requester import Requester
+from objects.store import Store
+from objects.values import wire
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+MAX_ITEMS = 1000
+MAX_CONCURRENCY = 100
+DEFAULT_CONCURRENCY = 10
+# `planned`: in a dry run. `aborted`: another item of an atomic batch failed.
+STATUSES = ("succeeded", "unchanged", "planned", "failed", "aborted")
+_ATTEMPTS = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """`new_version_id` names the version or delete marker that the item created."""
+
+    item: Item
+    status: str
+    new_version_id: str | None = None
+    error: StoreError | None = None
+
+    @property
+    def problem(self) -> dict[str, str] | None:
+        """The error as a client may see it."""
+        if self.error is None:
+            return None
+        shown = self.error.public
+        detail = self.error.message if shown is type(self.error) else shown.says
+        return {"code": shown.code, "detail": detail}
+
+
+async def run(
+    store: Store,
+    who: Requester,
+    items: Sequence[Item],
+    *,
+    concurrency: int = DEFAULT_CONCURRENCY,
+    dry_run: bool = False,
+    atomic: bool = False,
+) -> list[Result]:
+    """One result per item, in order."""
+    _check_items(items)
+
+    async def run_one(item: Item) -> Result:
+        return (await _run_together(store, who, [item], 1, dry_run))[0]
+
+    if atomic and items:
+        results = await _run_together(store, who, items, concurrency, dry_run)
+    else:
+        results = [
+            Result(item, "failed", error=result) if isinstance(result, StoreError) else result
+            for item, result in zip(items, await _map(run_one, items, concurrency), strict=True)
+        ]
+    tried = [(one.item, one.error) for one in results if one.status in ("succeeded", "failed")]
+    if not dry_run:
+        await log_items(store, who, tried)
+    return results
+
+
+async def restore(
+    store: Store, who: Requester, bucket: str, key: str, version_id: str | None
+) -> Result:
+    """Make a copy of a version current. Without `version_id`, undo a delete."""
+    (result,) = await run(store, who, [Item("restore", bucket, key, version_id)])
+    if result.error is not None:
+        raise result.error
+    return result
+
+
+def _check_items(items: Sequence[Item]) -> None:
+    """Items run in no order, so none may overwrite a key that another one uses."""
+    if len(items) > MAX_ITEMS:
+        raise InvalidArgument(f"A batch has at most {MAX_ITEMS} items.", argument_name="operations")
+    keys = [{(item.bucket, item.key), item.destination} for item in items]
+    uses = Counter(key for used in keys for key in used)
+    for index, (item, used) in enumerate(zip(items, keys, strict=True)):
+        written = used if item.operation == "move" else {item.destination}
+        if item.operation != "delete" and any(uses[key] > 1 for key in written):
+            raise InvalidArgument(
+                f"Item {index} changes a key that another item uses. Send separate batches.",
+                argument_name="operations",
+            )
+
+
+async def _run_together(
+    store: Store, who: Requester, items: Sequence[Item], concurrency: int, dry_run: bool
+) -> list[Result]:
+    planner = partial(plan if len(items) == 1 else _plan_without_rewrite, store, who)
+    for _ in range(_ATTEMPTS):
+        planned = await _map(planner, items, concurrency)
+        plans = [one for one in planned if isinstance(one, Plan)]
+        if len(plans) < len(items):
+            return _aborted(items, [None if isinstance(one, Plan) else one for one in planned])
+        if dry_run:
+            statuses = ["planned" if one.rows else "unchanged" for one in plans]
+            return list(map(Result, items, statuses))
+        outcomes = await _commit(store, plans)
+        verdicts = {outcome.outcome for of_item in outcomes for outcome in of_item}
+        if verdicts <= {"done"}:
+            return list(map(_committed, items, plans, outcomes))
+        # Plan again if permissions changed, or a segment was rewritten, since the look-up.
+        if verdicts.isdisjoint({"moved", "closed"}):
+            return _aborted(items, list(map(_error, plans, outcomes)))
+    raise SlowDown()
+
+
+async def _plan_without_rewrite(store: Store, who: Requester, item: Item) -> Plan:
+    """Newly written bytes cannot wait for the other items: their segment closes meanwhile."""
+    planned = await plan(store, who, item)
+    if planned.copy is not None and not planned.copy.shares_bytes:
+        raise InvalidRequest("An atomic batch cannot copy to another storage policy or encryption.")
+    return planned
+
+
+async def _commit(store: Store, plans: Sequence[Plan]) -> list[list[Outcome]]:
+    rows = [row for one in plans for row in one.rows]
+    async with AsyncExitStack() as stack:
+        for one in plans:
+            if one.copy is not None:
+                await stack.enter_async_context(one.copy.staged(store))
+        bucket = plans[0].found.bucket
+        assert bucket is not None
+        outcomes = iter(await store.commits.commit_all(rows, bucket.tenant_id))
+    return [[next(outcomes) for _ in one.rows] for one in plans]
+
+
+def _committed(item: Item, planned: Plan, outcomes: list[Outcome]) -> Result:
+    if not outcomes:
+        return Result(item, "unchanged")
+    first = outcomes[0]
+    if first.version_id is None or first.version_id != planned.rows[0].body.get("id"):
+        return Result(item, "succeeded")
+    return Result(item, "succeeded", wire.shown(first.version_id, is_null=first.is_null))
+
+
+def _error(planned: Plan, outcomes: list[Outcome]) -> StoreError | None:
+    for row, outcome in zip(planned.rows, outcomes, strict=True):
+        if outcome.outcome == "precondition":
+            return PreconditionFailed("The object was overwritten or deleted meanwhile.")
+        if outcome.outcome != "done":
+            return refusal(outcome, row)
+    return None
+
+
+def _aborted(items: Sequence[Item], errors: Sequence[StoreError | None]) -> list[Result]:
+    return [
+        Result(item, "failed" if error else "aborted", error=error)
+        for item, error in zip(items, errors, strict=True)
+    ]
+
+
+async def _map(
+    work: Callable[[Item], Awaitable[T]], items: Sequence[Item], concurrency: int
+) -> list[T | StoreError]:
+    slots = asyncio.Semaphore(max(1, min(concurrency, MAX_CONCURRENCY)))
+
+    async def attempt(item: Item) -> T | StoreError:
+        async with slots:
+            try:
+                return await work(item)
+            except StoreError as error:
+                if error.public.status >= 500:
+                    log.error("Batch item failed", extra={"key": item.key}, exc_info=error)
+                return error
+            finally:
+                progress.advance()
+
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(attempt(item)) for item in items]
+    return [task.result() for task in tasks]

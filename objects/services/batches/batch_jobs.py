@@ -1,0 +1,129 @@
+"""Starts, reports and cancels the jobs that run prefix operations. Blocking."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, field
+from datetime import datetime
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+
+from buckets.models import Bucket
+from core import request_context
+from core.errors import AccessDenied, InternalError, LimitExceeded, NoSuchEntity, StoreError
+from core.names import new_id
+from jobs import control
+from jobs.catalogue import BATCH
+from jobs.enqueue import enqueue
+from jobs.models import FAILED, LEASED, READY, Job, JobDone
+from objects import blocking
+from objects.access.authorization import look_up
+from objects.services.batches import batch, batch_prefix
+from objects.services.batches.batch_prefix import PrefixOperation
+from objects.services.requester import Requester
+from objects.values.client import ClientInfo
+from objstore_django import statements, trail
+
+MAX_UNFINISHED_JOBS = 100
+MAX_REPORTED_ERRORS = 100
+
+
+@dataclass(slots=True)
+class Tally:
+    """A job's cursor: the last key processed and the results so far."""
+
+    after: str = ""
+    succeeded: int = 0
+    failed: int = 0
+    errors: list[dict[str, str]] = field(default_factory=list)
+
+    def add(self, result: batch.Result) -> None:
+        if (problem := result.problem) is None:
+            self.succeeded += 1
+            return
+        self.failed += 1
+        if len(self.errors) < MAX_REPORTED_ERRORS:
+            self.errors.append({"key": result.item.key, **problem})
+
+
+@dataclass(frozen=True, slots=True)
+class JobStatus:
+    id: UUID
+    state: str
+    work: PrefixOperation
+    tally: Tally
+    last_error: str
+
+
+def start(
+    who: Requester, work: PrefixOperation, concurrency: int = batch.DEFAULT_CONCURRENCY
+) -> JobStatus:
+    """Queue the operation. It leaves alone whatever is written below the prefix from now on."""
+    if who.credential is None:
+        raise AccessDenied()
+    blocking.call(batch_prefix.check, who, work)
+    _require_scope(who, work)
+    own = Job.objects.filter(family=BATCH.name, detail__credential=who.credential)
+    if own.exclude(state=FAILED).count() >= MAX_UNFINISHED_JOBS:
+        raise LimitExceeded(f"At most {MAX_UNFINISHED_JOBS} batch jobs can be queued at once.")
+    subject, principal = f"{work.bucket}:{new_id().hex}", _principal(who)
+    described = asdict(work) | {"at": work.at and work.at.isoformat()}
+    with transaction.atomic():
+        detail = asdict(who) | {
+            "work": described,
+            "principal": principal,
+            "concurrency": concurrency,
+            "before_seq": statements.rows("SELECT nextval('version_seq')")[0][0],
+        }
+        enqueue(BATCH, subject, detail=detail)
+        owner = Bucket.objects.filter(name=work.bucket).values_list("tenant", flat=True).first()
+        trail.tell(principal, "batch.start", work.bucket, tenant_id=owner, work=described)
+        return _status(own.get(key=subject))
+
+
+def status(who: Requester, job_id: UUID) -> JobStatus:
+    """A job is visible only to the credential that started it."""
+    wanted = {"id": job_id, "family": BATCH.name, "detail__credential": who.credential}
+    job = Job.objects.filter(**wanted).first() or JobDone.objects.filter(**wanted).first()
+    if job is None:
+        raise NoSuchEntity("The batch job does not exist.")
+    return _status(job)
+
+
+def cancel(who: Requester, job_id: UUID) -> JobStatus:
+    """Stop the job after its current page. What it has done stays done."""
+    control.operate(_principal(who), control.cancel, [status(who, job_id).id])
+    return status(who, job_id)
+
+
+def parse_detail(detail: dict[str, Any]) -> tuple[Requester, PrefixOperation]:
+    work = detail["work"]
+    return (
+        Requester(detail["credential"], ClientInfo(**detail["client"])),
+        PrefixOperation(**work | {"at": work["at"] and datetime.fromisoformat(work["at"])}),
+    )
+
+
+def _require_scope(who: Requester, work: PrefixOperation) -> None:
+    """Refuse a job whose every item the token's scope would deny. Policies are checked per key."""
+    caller = blocking.call(look_up, who.credential, work.bucket).caller
+    action = "s3:DeleteObject" if work.operation == "delete" else "s3:PutObject"
+    resource = f"arn:aws:s3:::{work.dest_bucket or work.bucket}/{work.prefix}"
+    if caller and caller.scope and not caller.scope.decide(action, resource).allowed:
+        raise AccessDenied(f"The token's scope does not include {action}.")
+
+
+def _principal(who: Requester) -> str:
+    context = request_context.current.get()
+    return context.principal if context else who.credential or "anonymous"
+
+
+def _status(job: Job | JobDone) -> JobStatus:
+    state = job.outcome if isinstance(job, JobDone) else job.state
+    state = {READY: "queued", LEASED: "running"}.get(state, state)
+    _, work = parse_detail(job.detail)
+    # The rest of the message is for operators: it may describe the cluster.
+    code = job.last_error.partition(":")[0] if state == FAILED else ""
+    shown = code and StoreError.table.get(code, InternalError)().public.code
+    return JobStatus(job.id, state, work, Tally(**job.cursor or {}), shown)

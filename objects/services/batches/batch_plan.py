@@ -1,0 +1,208 @@
+"""Authorizes one item of a batch and works out its writes. Changes nothing."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from urllib.parse import quote
+from uuid import UUID
+
+from buckets.configuration.acl import Acl
+from buckets.configuration.encryption import BucketEncryption
+from core.errors import (
+    AccessDenied,
+    InvalidArgument,
+    NoSuchBucket,
+    NoSuchKey,
+    NoSuchVersion,
+    PreconditionFailed,
+    StoreError,
+)
+from core.names import check_key, new_id
+from objects.access import authorization
+from objects.access.ownership import foreign_owner, owner_of_new, writer_of
+from objects.metadata.commits import Row
+from objects.metadata.found import Found, Question
+from objects.metadata.outcomes import LOCKED
+from objects.services.copy import PlannedCopy
+from objects.services.listings import history
+from objects.services.requester import Requester
+from objects.store import Store
+from objects.values import encryption_headers as sse
+from objects.values import wire
+from objects.values.draft import Conditions, Draft
+from objects.values.envelope import SSE_C, EncryptionRequest
+
+OPERATIONS = ("delete", "copy", "move", "restore")
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """One operation. The destination's bucket and key each default to the source's."""
+
+    operation: str
+    bucket: str
+    key: str
+    version_id: str | None = None
+    dest_bucket: str | None = None
+    dest_key: str | None = None
+    # Fail unless this is still the newest version of `key`.
+    if_version: UUID | None = None
+    # A delete that is part of a restore, and so must leave the version in place.
+    is_undo: bool = False
+
+    @property
+    def destination(self) -> tuple[str, str]:
+        return self.dest_bucket or self.bucket, self.key if self.dest_key is None else self.dest_key
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """Writes that commit together. `found` authorizes the first of them."""
+
+    found: Found
+    copy: PlannedCopy | None = None
+    delete: Row | None = None
+
+    @property
+    def rows(self) -> list[Row]:
+        return ([self.copy.row] if self.copy else []) + ([self.delete] if self.delete else [])
+
+
+async def plan(store: Store, who: Requester, item: Item) -> Plan:
+    """Raise the error that the item would fail with now, or return its writes."""
+    _validate(item)
+    if item.operation == "delete":
+        return await _plan_delete(store, who, item)
+    if item.operation == "restore" and item.version_id is None:
+        newest = await history.version_id_at(store, who, item.bucket, item.key, None)
+        item = replace(item, version_id=newest)
+    bucket, key = item.destination
+    target = await authorization.look_up(store, who.credential, bucket)
+    if target.bucket is None:
+        raise NoSuchBucket(bucket_name=bucket)
+    source = await _source(store, who, item, target)
+    version = source.version
+    assert version is not None
+    draft = Draft(
+        headers=version.headers,
+        metadata=version.metadata,
+        tags=version.tags,
+        storage_class=version.storage_class,
+        encryption=_kept_encryption(source, target),
+    )
+    if item.operation == "restore":
+        draft.acl = _restored_acl(source)
+        if target.bucket.storage_class(version.storage_class).is_remote:
+            draft.storage_class = "STANDARD"  # or the new current version would be unreadable
+        draft.conditions = Conditions(if_version=item.if_version)
+    elif item.if_version not in (None, version.id):
+        raise PreconditionFailed("The object was overwritten meanwhile.")
+    _require_write(target, who, item, draft)
+    if item.operation == "restore":
+        history.require_restorable(target.bucket)
+        if version.is_latest:
+            return Plan(target)
+    delete = None
+    if item.operation == "move":
+        delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
+    return Plan(target, PlannedCopy(store, source, target, key, draft), delete)
+
+
+def _validate(item: Item) -> None:
+    check_key(item.key)
+    check_key(item.destination[1])
+    is_in_place = item.destination == (item.bucket, item.key)
+    if is_in_place and item.operation in ("copy", "move"):
+        raise InvalidArgument("Give a dest_bucket or dest_key that differs from the source.")
+    if not is_in_place and item.operation in ("delete", "restore"):
+        raise InvalidArgument(f"A {item.operation} has no destination.")
+    if item.operation == "move" and item.version_id is not None:
+        raise InvalidArgument("Only the current version can be moved; omit version_id.")
+
+
+async def _plan_delete(store: Store, who: Requester, item: Item) -> Plan:
+    body: dict[str, object]
+    if item.version_id is None:
+        kind, action, body = "delete", "s3:DeleteObject", {"id": new_id()}
+    else:
+        kind, action = "delete_version", "s3:DeleteObjectVersion"
+        version = wire.version_id(item.version_id)
+        body = {"version_id": None if version == wire.NULL_ID else version}
+    found = await authorization.look_up(store, who.credential, item.bucket)
+    overrides = {"s3:versionid": item.version_id}
+    authorization.require(found, who.client, action, item.key, overrides=overrides)
+    assert found.bucket is not None
+    if item.version_id is not None and found.bucket.object_lock:
+        await _refuse_locked(store, item)
+    if item.is_undo:
+        history.require_restorable(found.bucket)
+    body |= {"bucket_id": found.bucket.id, "key": item.key}
+    conditions = Conditions(if_version=item.if_version).as_json()
+    return Plan(found, delete=Row(kind, found, item.key, body, conditions=conditions))
+
+
+async def _refuse_locked(store: Store, item: Item) -> None:
+    """For the dry run. The commit checks the lock itself."""
+    version = (
+        await store.look(Question(None, item.bucket, item.key, item.version_id, True))
+    ).version
+    if version is not None and (version.lock.hold or version.lock.is_retained):
+        raise AccessDenied(LOCKED)
+
+
+async def _source(store: Store, who: Requester, item: Item, target: Found) -> Found:
+    source = await authorization.look_up(
+        store, who.credential, item.bucket, item.key, item.version_id
+    )
+    action = "s3:GetObject" if item.version_id is None else "s3:GetObjectVersion"
+    authorization.require_of_source(target, source, who.client, action)
+    if source.version is None or source.version.is_marker:
+        if not authorization.may_learn_absence(source, who.client, item.key):
+            raise AccessDenied()
+        if item.version_id is None:
+            raise NoSuchKey(key=item.key)
+        raise NoSuchVersion("The version does not exist or is a delete marker.", key=item.key)
+    if source.version.tags:
+        authorization.require_of_source(target, source, who.client, f"{action}Tagging")
+    return source
+
+
+def _require_write(target: Found, who: Requester, item: Item, draft: Draft) -> None:
+    """Policies see the headers of the equivalent CopyObject request."""
+    version = f"?versionId={item.version_id}" if item.version_id else ""
+    headers = {"x-amz-copy-source": quote(f"{item.bucket}/{item.key}") + version}
+    if draft.storage_class != "STANDARD":
+        headers["x-amz-storage-class"] = draft.storage_class
+    headers |= sse.describe(draft.encryption)
+    if draft.acl and (canned := Acl.loads(draft.acl).canned):
+        headers["x-amz-acl"] = canned
+    client, key = replace(who.client, headers=who.client.headers | headers), item.destination[1]
+    authorization.require(target, client, "s3:PutObject", key, tags=draft.tags)
+    authorization.require_for_draft(target, client, key, draft)
+
+
+def _kept_encryption(source: Found, target: Found) -> EncryptionRequest | None:
+    """The source's encryption, unless another bucket's default replaces it."""
+    assert source.bucket is not None
+    assert source.version is not None
+    assert target.bucket is not None
+    envelope = source.version.encryption
+    if envelope is None:
+        return None
+    default = target.bucket.configuration.get(BucketEncryption)
+    is_replaced = source.bucket.id != target.bucket.id and default and default.algorithm
+    return None if is_replaced and envelope.mode != SSE_C else envelope.as_request()
+
+
+def _restored_acl(source: Found) -> str | None:
+    """The old ACL, unless the owner changes or the bucket no longer accepts it."""
+    bucket, version = source.bucket, source.version
+    assert bucket is not None
+    assert version is not None
+    if foreign_owner(bucket, version) != owner_of_new(bucket, writer_of(source), version.acl):
+        return None
+    try:
+        bucket.configuration.check(Acl.loads(version.acl))
+    except StoreError:
+        return None
+    return version.acl

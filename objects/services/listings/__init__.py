@@ -1,0 +1,1 @@
+"""Listing and searching a bucket, now or at an earlier time."""

@@ -1,0 +1,1 @@
+"""Multipart and resumable uploads."""

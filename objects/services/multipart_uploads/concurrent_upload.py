@@ -1,0 +1,208 @@
+"""Resumable uploads: a multipart upload of known size whose parts go to presigned URLs.
+
+The id carries the multipart upload's id and both sizes, so nothing else is stored. It grants
+nothing: each call is authorized like the S3 operation that it stands for.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from core.db.pools import MISC
+from core.errors import InvalidArgument, InvalidPart, NoSuchUpload
+from objects.access import authorization
+from objects.access.uploads import require_on_parts
+from objects.metadata import queries
+from objects.metadata.found import Found
+from objects.services import presign
+from objects.services.multipart_uploads import multipart
+from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
+from objects.services.requester import Requester
+from objects.store import Store
+from objects.values import wire
+from objects.values.draft import UNCONDITIONAL, Draft, Written
+
+MAX_PARTS = 10_000
+MAX_URLS = 1000
+DEFAULT_CHUNK_BYTES = 16 << 20
+
+_ID = re.compile(r"([0-9a-f]{32})-([0-9]{1,13})-([1-9][0-9]{0,12})")
+_TARGET = "SELECT (SELECT name FROM bucket WHERE id = u.bucket_id), u.key FROM upload_by_id(%s) u"
+
+
+@dataclass(frozen=True, slots=True)
+class UploadedPart:
+    number: int
+    etag: str
+    checksums: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class PartUrl:
+    part_number: int
+    offset: int
+    size: int
+    url: str
+
+
+@dataclass(slots=True)
+class Progress:
+    """An upload's state. `parts` has URLs for missing parts, after `initiate` and `resume`."""
+
+    bucket: str
+    key: str
+    s3_upload_id: str
+    total_size: int
+    chunk_size: int
+    state: str = "open"
+    uploaded: list[UploadedPart] = field(default_factory=list)
+    parts: list[PartUrl] = field(default_factory=list)
+
+    @property
+    def upload_id(self) -> str:
+        return f"{self.s3_upload_id}-{self.total_size}-{self.chunk_size}"
+
+    @property
+    def total_parts(self) -> int:
+        return max(1, -(-self.total_size // self.chunk_size))
+
+    @property
+    def missing_parts(self) -> list[int]:
+        present = {part.number for part in self.uploaded}
+        return [number for number in range(1, self.total_parts + 1) if number not in present]
+
+    @property
+    def uploaded_bytes(self) -> int:
+        return sum(self.size_of(part.number) for part in self.uploaded)
+
+    def size_of(self, number: int) -> int:
+        return min(self.chunk_size, self.total_size - (number - 1) * self.chunk_size)
+
+
+async def initiate(
+    store: Store,
+    who: Requester,
+    bucket: str,
+    key: str,
+    draft: Draft,
+    *,
+    total_size: int,
+    chunk_size: int | None,
+    endpoint: str,
+    expires_s: int,
+) -> Progress:
+    """Start an upload. Sizes that could not be completed are refused now."""
+    limits = store.config.limits
+    if not 0 <= total_size <= MAX_OBJECT_BYTES:
+        message = f"An object has at most {MAX_OBJECT_BYTES} bytes."
+        raise InvalidArgument(message, argument_name="total_size")
+    least = max(1, min(total_size, limits.part_min_bytes), -(-total_size // MAX_PARTS))
+    if chunk_size is None:
+        chunk_size = max(least, min(DEFAULT_CHUNK_BYTES, limits.put_bytes))
+    if not least <= chunk_size <= limits.put_bytes:
+        message = f"Chunks of this upload must have {least} to {limits.put_bytes} bytes."
+        raise InvalidArgument(message, argument_name="chunk_size")
+    found = await authorization.authorize(
+        store, who.credential, "s3:PutObject", bucket, key, client=who.client, tags=draft.tags
+    )
+    authorization.require_for_draft(found, who.client, key, draft)
+    created = await multipart.create(
+        store, found, key, draft, checksum_algorithm=None, checksum_type=None
+    )
+    upload = Progress(bucket, key, created, total_size, chunk_size)
+    return _with_urls(upload, found, endpoint, expires_s)
+
+
+async def progress(store: Store, who: Requester, upload_id: str) -> Progress:
+    upload, _ = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
+    return upload
+
+
+async def resume(
+    store: Store, who: Requester, upload_id: str, *, endpoint: str, expires_s: int
+) -> Progress:
+    """The progress, with new URLs for the first `MAX_URLS` missing parts."""
+    upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
+    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
+    return _with_urls(upload, found, endpoint, expires_s)
+
+
+async def authorize_part(
+    store: Store, who: Requester, upload_id: str, number: int
+) -> tuple[Progress, Found]:
+    """For a part that arrives without a presigned URL. The progress lists no parts."""
+    upload, found = await _locate(store, who, upload_id)
+    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
+    if not 1 <= number <= upload.total_parts:
+        raise InvalidArgument(f"This upload has the parts 1 to {upload.total_parts}.")
+    return upload, found
+
+
+async def complete(store: Store, who: Requester, upload_id: str) -> Written:
+    """Create the object once every part is there. Safe to repeat."""
+    upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
+    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
+    if missing := upload.missing_parts:
+        raise InvalidPart(
+            f"Missing {len(missing)} of {upload.total_parts} parts; the first is {missing[0]}."
+        )
+    return await multipart.complete(
+        store,
+        found,
+        upload.key,
+        upload.s3_upload_id,
+        upload.uploaded,
+        conditions=UNCONDITIONAL,
+        size=upload.total_size,
+    )
+
+
+async def abort(store: Store, who: Requester, upload_id: str) -> None:
+    upload, found = await _load(store, who, upload_id, "s3:AbortMultipartUpload")
+    await multipart.abort(store, found, upload.key, upload.s3_upload_id)
+
+
+async def _locate(store: Store, who: Requester, upload_id: str) -> tuple[Progress, Found]:
+    match = _ID.fullmatch(upload_id)
+    if match is None or int(match[2]) > int(match[3]) * MAX_PARTS:
+        raise NoSuchUpload()
+    row_id = wire.upload_id(match[1])
+    bucket, key = await store.lanes.fetch_one(MISC, _TARGET, (row_id,)) or (None, "")
+    found = await authorization.look_up(store, who.credential, bucket)
+    if found.bucket is None:
+        raise NoSuchUpload()
+    return Progress(found.bucket.name, key, match[1], int(match[2]), int(match[3])), found
+
+
+async def _load(
+    store: Store, who: Requester, upload_id: str, action: str
+) -> tuple[Progress, Found]:
+    upload, found = await _locate(store, who, upload_id)
+    assert found.bucket is not None
+    key, row_id = upload.key, wire.upload_id(upload.s3_upload_id)
+    await authorization.require_on_upload(
+        store, found, who.client, action, key, upload.s3_upload_id
+    )
+    # Parts first: completing an upload removes them.
+    parts = await queries.parts_after(store.lanes, row_id, 0, MAX_PARTS)
+    row = await queries.upload(store.lanes, row_id, found.bucket.id, key)
+    if row is None:
+        raise NoSuchUpload()
+    upload.state = row.state
+    listed = row.completed or [
+        (part.number, part.etag) for part in parts if part.size == upload.size_of(part.number)
+    ]
+    upload.uploaded = [UploadedPart(number, etag) for number, etag in listed]
+    return upload, found
+
+
+def _with_urls(upload: Progress, found: Found, endpoint: str, expires_s: int) -> Progress:
+    for number in upload.missing_parts[:MAX_URLS]:
+        size = upload.size_of(number)
+        query = {"partNumber": str(number), "uploadId": upload.s3_upload_id}
+        headers = {"content-length": str(size)}
+        signed = presign.sign(found, "PUT", upload.key, endpoint, expires_s, query, headers)
+        upload.parts.append(PartUrl(number, (number - 1) * upload.chunk_size, size, signed.url))
+    return upload

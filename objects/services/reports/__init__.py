@@ -1,0 +1,1 @@
+"""Reports on durability, usage and access, which change nothing."""

@@ -1,0 +1,49 @@
+"""RestoreObject: asking for an archived version to be made readable."""
+
+from __future__ import annotations
+
+from buckets.storage_classes import STANDARD
+from core.errors import (
+    InvalidArgument,
+    InvalidObjectState,
+    NoSuchKey,
+    RestoreAlreadyInProgress,
+    SlowDown,
+)
+from objects.metadata.found import Found
+from objects.services.tiers import moves
+from objects.store import Store
+from objects.values.tier_state import Placement
+
+MAX_DAYS = 36_500
+# Clients restore these before reading, so that succeeds even where they are only labels.
+_ARCHIVE_CLASSES = ("GLACIER", "DEEP_ARCHIVE")
+_ATTEMPTS = 5
+
+
+async def request(store: Store, found: Found, days: int | None) -> bool:
+    """Restore for `days`, or permanently to STANDARD. False if only the expiry date changed."""
+    if days is not None and not 1 <= days <= MAX_DAYS:
+        raise InvalidArgument(f"The days of a restore must be between 1 and {MAX_DAYS}.")
+    for _ in range(_ATTEMPTS):
+        bucket, version = moves.subject(found)
+        state, name = version.tiering, version.storage_class
+        if name not in _ARCHIVE_CLASSES and not bucket.storage_class(name).is_remote:
+            raise InvalidObjectState("The object is not archived.", storage_class=name)
+        if state.is_restoring:
+            raise RestoreAlreadyInProgress()
+        is_new = days is None or state.restored_until is None
+        if days is None:
+            state, event = state._replace(target=STANDARD), "restore_requested"
+        elif moves.is_on_drives(version):
+            state, event = state.restored_for(days), "restored"
+        else:
+            state, event = state._replace(restore_days=days), "restore_requested"
+        placement = Placement(name, version.storage_policy, state)
+        if await moves.commit(store, found, placement, event if is_new else None):
+            return is_new
+        check, found = found.check, await store.decide_again(found)
+        found.check = check
+        if found.version is None or found.version.is_marker:
+            raise NoSuchKey(key=found.question.key)
+    raise SlowDown()

@@ -1,0 +1,1 @@
+"""Writing, reading, deleting and changing single versions."""

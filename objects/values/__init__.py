@@ -1,0 +1,1 @@
+"""Values and pure rules, which every other part of `objects` may import."""
