@@ -28,7 +28,7 @@ SELECT gen_random_uuid(), b.id, (ARRAY['logs/', 'data/'])[mod(n, 2) + 1] || lpad
 
 def one_pass() -> tuple[float, int]:
     """Seconds, and versions expired."""
-    from workers.lifecycle import lifecycle
+    from workers.handlers.versions.lifecycle import lifecycle
 
     began = time.monotonic()
     *_, last = lifecycle("", None, None)

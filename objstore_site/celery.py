@@ -27,11 +27,11 @@ app.config_from_object("django.conf:settings", namespace="CELERY")
 app.conf.task_queues = [Queue(name) for name in sorted({f.queue for f in FAMILIES.values()})]
 app.conf.task_routes = {f.task: {"queue": f.queue} for f in FAMILIES.values()}
 app.conf.task_default_queue = app.conf.task_queues[0].name
-app.autodiscover_tasks(["workers"])
+app.autodiscover_tasks(["workers.runtime"])
 # For every thread of whoever imports this: publishing from another app would go to another broker.
 app.set_default()
 # Watches that the worker is not deaf, and lets running jobs stop between two steps at its end.
-app.conf.imports = ("workers.watchdog",)
+app.conf.imports = ("workers.runtime.watchdog",)
 
 
 @setup_logging.connect

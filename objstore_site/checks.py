@@ -7,7 +7,7 @@ from typing import Any
 from django.core.checks import CheckMessage, Error, register
 
 from jobs.catalogue import FAMILIES
-from workers.registry import handler_of
+from workers.runtime.registry import handler_of
 
 
 @register(deploy=True)

@@ -82,7 +82,7 @@ def worker(arguments: argparse.Namespace) -> None:
 def beat(arguments: argparse.Namespace) -> None:
     """The scheduler of periodic jobs."""
     os.nice(BACKGROUND_NICE)
-    _celery("beat", "--scheduler", "workers.beat:RowScheduler")
+    _celery("beat", "--scheduler", "workers.runtime.beat:RowScheduler")
 
 
 def dispatcher(arguments: argparse.Namespace) -> None:

@@ -44,8 +44,8 @@ LOADED = (
     "kombu.transport.redis",
     "objstore_site.hosts.membership",
     "objstore_site.processes.usable",
-    "workers.beat",
-    "workers.dispatcher",
+    "workers.runtime.beat",
+    "workers.runtime.dispatcher",
     "objstore_site.console.web",
     "objstore_site.wsgi",
     "objstore_site.urls",  # Celery loads it too, for Django's system checks
@@ -138,7 +138,7 @@ def main() -> None:
     """Load, fork as ordered, and in each child be the program that was asked for."""
     for name in LOADED:
         importlib.import_module(name)
-    importlib.import_module("workers.tasks").load_handlers()
+    importlib.import_module("workers.runtime.tasks").load_handlers()
     gc.collect()
     gc.freeze()
     command = _fork_as_ordered(socket.socket(fileno=sys.stdin.fileno()))

@@ -4,7 +4,7 @@ What a newer layout or another drive replaced is retired; so is, from before its
 attempt writes, until its swap takes it over. `collect` clears the drives of what is due.
 
 Here: the rows, one question each. Not here: moving files (`garbage`), whether they may still be of
-use (`workers.adoption`).
+use (`workers.helpers.adoption`).
 """
 
 from __future__ import annotations

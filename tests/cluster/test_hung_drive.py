@@ -28,8 +28,8 @@ from tests.support import power
 from tests.support.journals import begin, change, copy_changes
 from tests.support.nodes import RunningNode, make_known, opened
 from tests.support.power import FileSystem
-from workers import storage as worker_storage
-from workers.storage import ClusterStorage
+from workers.helpers import storage as worker_storage
+from workers.helpers.storage import ClusterStorage
 
 pytestmark = pytest.mark.cluster
 

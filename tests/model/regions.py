@@ -16,7 +16,7 @@ from tests.support.front import serving, to_site
 from tests.support.journals import begin, copy_changes
 from tests.support.namespace import store_in_memory
 from tests.support.rebuilding import register, spill
-from workers import storage as worker_storage
+from workers.helpers import storage as worker_storage
 
 
 class Region:

@@ -23,10 +23,10 @@ from tenants import credentials
 from tests.s3.accounts import client_for
 from tests.support.front import serving, to_server
 from tests.support.journals import settle
-from workers.replicate import replicate
-from workers.replication import replication
-from workers.replication_resync import replication_resync
-from workers.replication_verify import replication_verify
+from workers.handlers.replicas.replicate import replicate
+from workers.handlers.replicas.replication import replication
+from workers.handlers.replicas.replication_resync import replication_resync
+from workers.handlers.replicas.replication_verify import replication_verify
 
 DELETES = {"delete_markers": True, "version_deletes": True}
 

@@ -11,8 +11,8 @@ from objects.metadata.commits import Commits
 from objects.models import Version
 from tenants.models import ApiToken
 from tests.rest.objects import allow, contents, put
-from workers import batch as worker
-from workers.runner import run_job
+from workers.handlers.versions import batch as worker
+from workers.runtime.runner import run_job
 
 
 def run(api, operation, items, **options):

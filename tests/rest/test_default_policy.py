@@ -20,8 +20,8 @@ from storage_nodes.models import DefaultPolicy, Drive, Node, Segment, Zone
 from tenants.models import Tenant
 from tests.support.commands import run, run_json
 from tests.support.work import perform
-from workers import default_policy as job
-from workers.reencode import reencode
+from workers.handlers.placement import default_policy as job
+from workers.handlers.tiers.reencode import reencode
 
 
 def add_host(drives=1, *, seen=True, group="default"):

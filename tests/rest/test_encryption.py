@@ -24,7 +24,7 @@ from tests.rest.replicating import link, run
 from tests.rest.tiered import Tiered, finish
 from tests.support.commands import run_json
 from tests.support.work import perform
-from workers.reencode import reencode
+from workers.handlers.tiers.reencode import reencode
 
 MARK = b"<plaintext marker>"
 

@@ -19,8 +19,8 @@ from tests.support.journals import settle
 from tests.support.local_store import free_ports, wait_for
 from tests.support.rabbitmq import SERVER, rabbitmq
 from tests.support.webhook import webhook
-from workers.deliver import deliver
-from workers.events import events
+from workers.handlers.notifications.deliver import deliver
+from workers.handlers.notifications.events import events
 
 RULES = {"rules": [{"target": "hook", "events": ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"]}]}
 

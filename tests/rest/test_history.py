@@ -6,7 +6,7 @@ from buckets import control
 from objects.models import Version
 from objects.services.listings import history
 from tests.rest.objects import all_keys, allow, backdate, contents, put
-from workers.runner import run_job
+from workers.runtime.runner import run_job
 
 THEN = {"changed": "old", "dir/deleted": "old", "same": "old"}
 

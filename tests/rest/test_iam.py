@@ -14,7 +14,7 @@ from tenants.models import Audit
 from tests.rest.aws import Aws, allow, document, error_of, send, trust
 from tests.support.commands import run, run_json
 from tests.support.work import perform
-from workers.sweep_sessions import sweep_sessions
+from workers.handlers.housekeeping.sweep_sessions import sweep_sessions
 
 READ_ONLY = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"
 DENY_ALL = {"Effect": "Deny", "Action": "*", "Resource": "*"}

@@ -24,7 +24,7 @@ from tests.rest.replicating import (
 )
 from tests.support.front import dripping, endless, error
 from tests.support.regions import create_versioned
-from workers.imports import imports
+from workers.handlers.replicas.imports import imports
 
 pytestmark = pytest.mark.cluster
 

@@ -28,7 +28,7 @@ from tests.support.commands import run_json
 from tests.support.dripping import dripping
 from tests.support.local_store import free_ports, wait_for
 from tests.support.work import Claim, perform
-from workers.rewrap import rewrap
+from workers.handlers.versions.rewrap import rewrap
 
 SOFTHSM = Path("/usr/lib/softhsm/libsofthsm2.so")
 

@@ -21,7 +21,7 @@ from tests.rest.logins import logged_in
 from tests.rest.replicating import DELETES, link, run
 from tests.support.commands import run_json
 from tests.support.work import perform
-from workers.lifecycle import lifecycle
+from workers.handlers.versions.lifecycle import lifecycle
 
 
 def in_days(days):

@@ -21,8 +21,8 @@ from tenants import limits
 from tenants.models import Audit
 from tests.rest.boto import posted_form, read, refused, upload_parts
 from tests.rest.replicating import DELETES, link, run
-from workers import gauges
-from workers.usage import FOLD
+from workers.handlers.versions.usage import FOLD
+from workers.runtime import gauges
 
 MIB = 1 << 20
 

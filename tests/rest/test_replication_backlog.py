@@ -18,7 +18,7 @@ from replication.models import Link, Selection, Tombstone, Transfer
 from replication.targets.local import LocalTarget
 from tests.rest.boto import read
 from tests.rest.replicating import DELETES, apply_lifecycle, link, run, versions
-from workers.replication_resync import replication_resync
+from workers.handlers.replicas.replication_resync import replication_resync
 
 TAGGED = {"tags": {"t": "1"}}
 

@@ -24,7 +24,7 @@ from tests.rest.replicating import (
 )
 from tests.support.front import error
 from tests.support.regions import create_versioned
-from workers.replicate import replicate
+from workers.handlers.replicas.replicate import replicate
 
 pytestmark = pytest.mark.cluster
 

@@ -36,8 +36,8 @@ from tests.rest.replicating import (
 )
 from tests.support.front import dripping, endless, error, serving, to_site
 from tests.support.repository import REPOSITORY
-from workers.replicate import replicate
-from workers.replication_verify import replication_verify
+from workers.handlers.replicas.replicate import replicate
+from workers.handlers.replicas.replication_verify import replication_verify
 
 PIECE = 128 << 10
 LARGE = random.Random(0).randbytes(4 * PIECE + 1000)

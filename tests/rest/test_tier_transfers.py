@@ -21,10 +21,10 @@ from objstore_django import statements
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, run_due, run_pass
 from tests.support.commands import run_json
 from tests.support.work import Claim, perform
-from workers import stopping
-from workers.reencode import reencode
-from workers.restore import restore
-from workers.transition import transition
+from workers.handlers.tiers.reencode import reencode
+from workers.handlers.tiers.restore import restore
+from workers.handlers.tiers.transition import transition
+from workers.runtime import stopping
 
 CHUNK = 200_000
 CHUNKS = len(CONTENT) // CHUNK

@@ -29,7 +29,7 @@ from objstore_site.hosts import redundancy
 from tests.rest.tiered import CONTENT, Tiered, collect, finish, mark_journaled, run_due, run_pass
 from tests.support.commands import run_json
 from tests.support.work import perform
-from workers.scrub_remote import scrub_remote
+from workers.handlers.tiers.scrub_remote import scrub_remote
 
 LOCAL = {"ec-6-3"}
 

@@ -24,8 +24,8 @@ from tests.support.commands import run_json
 from tests.support.namespace import drained
 from tests.support.repository import REPOSITORY
 from tests.support.work import perform
-from workers.lifecycle import lifecycle
-from workers.reencode import reencode
+from workers.handlers.tiers.reencode import reencode
+from workers.handlers.versions.lifecycle import lifecycle
 
 
 @pytest.fixture

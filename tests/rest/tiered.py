@@ -17,8 +17,8 @@ from objstore_django import statements
 from objstore_events.records import event_name
 from tests.support.commands import run_json
 from tests.support.work import perform
-from workers.lifecycle import lifecycle
-from workers.runner import run_job
+from workers.handlers.versions.lifecycle import lifecycle
+from workers.runtime.runner import run_job
 
 CONTENT = random.Random(1).randbytes(1_200_000)
 RESTORE = b"<RestoreRequest><Days>2</Days></RestoreRequest>"

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Sequence
 from uuid import UUID
 
-from workers.tasks import Due
+from workers.runtime.tasks import Due
 
 
 class Queue:

@@ -26,13 +26,13 @@ from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.packed import packed, random_payloads
 from tests.support.segments import MemoryDrive
 from tests.support.shard_stores import Attend, AttendedStore
-from workers import storage as worker_storage
+from workers.helpers import storage as worker_storage
 
 CLUSTER = UUID(int=7)
 
 
 class MemoryStorage:
-    """What `workers.storage.Storage` asks for."""
+    """What `workers.helpers.storage.Storage` asks for."""
 
     def __init__(self, drives: int = 12, zones: int = 3) -> None:
         self.cluster = CLUSTER

@@ -12,8 +12,8 @@ from storage_nodes.formats.shard_name import JournalName
 from tests.support.drives import MemoryStorage
 from tests.support.local_store import wait_for
 from tests.support.work import perform
-from workers import journal
-from workers.journal import SNAPSHOT
+from workers.handlers.journaling import journal
+from workers.handlers.journaling.journal import SNAPSHOT
 
 _SETTLED = "SELECT count(*) FROM change WHERE xid >= (SELECT change_horizon())"
 

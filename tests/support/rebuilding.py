@@ -26,8 +26,8 @@ from tests.support.journals import copy_changes
 from tests.support.namespace import Namespace
 from tests.support.uploads import Listed
 from tests.support.work import perform
-from workers import usage
-from workers.journal import SNAPSHOT
+from workers.handlers.journaling.journal import SNAPSHOT
+from workers.handlers.versions import usage
 
 
 def take_snapshot() -> None:

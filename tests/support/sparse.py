@@ -7,7 +7,7 @@ from uuid import UUID
 from storage_nodes.maintenance import layouts
 from tests.support.drives import MemoryStorage, SealedPack, big, forget
 from tests.support.work import perform, rounds_of
-from workers import collect, encode
+from workers.handlers.segments import collect, encode
 
 
 def coded_packs(drives: MemoryStorage, count: int) -> list[SealedPack]:

@@ -7,9 +7,9 @@ from typing import Any
 
 from jobs.step import Step
 from tests.support.work import age
-from workers.context import Context
-from workers.dispatcher import Dispatcher
-from workers.runner import Pace
+from workers.runtime.context import Context
+from workers.runtime.dispatcher import Dispatcher
+from workers.runtime.runner import Pace
 
 # Save and look between any two steps.
 EACH_STEP = Pace(save_every_s=0.0, look_every_s=0.0)

@@ -17,7 +17,8 @@ from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.verify import walk
 from tests.support.drives import CLUSTER, MemoryStorage, ask, installed
 from tests.support.work import perform
-from workers import encode, repair
+from workers.handlers.integrity import repair
+from workers.handlers.segments import encode
 
 
 @dataclass

@@ -12,7 +12,7 @@ from django.db import connection
 from jobs.catalogue import FAMILIES, Family
 from jobs.enqueue import enqueue
 from jobs.models import Job
-from workers.registry import HANDLERS, Handler, handles
+from workers.runtime.registry import HANDLERS, Handler, handles
 
 
 class Claim:

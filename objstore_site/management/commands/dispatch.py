@@ -15,7 +15,7 @@ from core.config import config
 from core.observability import logs
 from objstore_site.celery import app
 from storage_nodes.cluster import health
-from workers import dispatcher
+from workers.runtime import dispatcher
 
 
 class Command(BaseCommand):

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from workers.journal_flush import flush
+from workers.handlers.journaling.journal_flush import flush
 
 
 class Command(BaseCommand):

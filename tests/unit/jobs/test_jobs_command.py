@@ -11,7 +11,7 @@ from jobs.models import Job
 from tenants.models import Audit
 from tests.support.commands import run, run_json
 from tests.support.work import job, owe
-from workers.runner import run_job
+from workers.runtime.runner import run_job
 
 pytestmark = pytest.mark.django_db
 

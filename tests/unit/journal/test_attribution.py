@@ -14,7 +14,7 @@ from tests.support.commands import run
 from tests.support.journals import settle
 from tests.support.namespace import namespace
 from tests.support.work import family, owe
-from workers.runner import run_job
+from workers.runtime.runner import run_job
 
 
 def last_context():

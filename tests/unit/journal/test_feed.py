@@ -16,8 +16,8 @@ from tests.support import session
 from tests.support.commands import run, run_json
 from tests.support.drives import installed
 from tests.support.journals import begin, change, copy_changes, files, kinds, settle
-from workers import gauges
-from workers.journal import SNAPSHOT
+from workers.handlers.journaling.journal import SNAPSHOT
+from workers.runtime import gauges
 
 AGED = "INSERT INTO change (kind, at) VALUES ('forget', now() - %s::interval)"
 

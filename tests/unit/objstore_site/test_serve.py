@@ -18,10 +18,10 @@ def test_starting_a_role_loads_no_driver_and_no_framework(module: str) -> None:
 def test_beat_loads_no_work_of_any_family() -> None:
     beat = "from objstore_site.celery import app; app.loader.import_default_modules()"
 
-    loaded = loaded_by(f"{beat}; import workers.beat")
+    loaded = loaded_by(f"{beat}; import workers.runtime.beat")
 
-    assert "workers.tasks" in loaded
-    assert not {"workers.encode", "workers.storage", "aiohttp"} & loaded
+    assert "workers.runtime.tasks" in loaded
+    assert not {"workers.handlers.segments.encode", "workers.helpers.storage", "aiohttp"} & loaded
 
 
 def loaded_by(program: str) -> set[str]:

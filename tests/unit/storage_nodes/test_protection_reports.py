@@ -10,7 +10,7 @@ from objstore_django import statements
 from storage_nodes.models import Node
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json
-from workers import gauges
+from workers.runtime import gauges
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("small_reserves")]
 

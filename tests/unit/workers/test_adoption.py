@@ -18,7 +18,8 @@ from storage_nodes.maintenance import layouts, rebuild, retired
 from tests.support.coded import coded, payload_of
 from tests.support.drives import ask, big
 from tests.support.work import perform, rounds_of
-from workers import collect, encode, repair
+from workers.handlers.integrity import repair
+from workers.handlers.segments import collect, encode
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

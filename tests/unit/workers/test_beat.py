@@ -7,8 +7,8 @@ from django.db import connection
 
 from jobs.models import Job, JobFamily
 from tests.support.work import family
-from workers.beat import queue_due
-from workers.runner import run_job
+from workers.runtime.beat import queue_due
+from workers.runtime.runner import run_job
 
 pytestmark = pytest.mark.django_db
 

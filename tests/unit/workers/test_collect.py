@@ -17,8 +17,8 @@ from tests.support.drives import ask, big, forget
 from tests.support.nodes import running_node
 from tests.support.shard_stores import publish
 from tests.support.work import perform, rounds_of
-from workers import collect, encode
-from workers.storage import run
+from workers.handlers.segments import collect, encode
+from workers.helpers.storage import run
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

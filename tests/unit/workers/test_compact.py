@@ -26,7 +26,7 @@ from tests.support.coded import content, payload_of
 from tests.support.drives import CLUSTER, MemoryStorage, SealedPack, ask, forget, located
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform, rounds_of
-from workers import collect, compact
+from workers.handlers.segments import collect, compact
 
 pytestmark = pytest.mark.usefixtures("journaled", "at_once")
 

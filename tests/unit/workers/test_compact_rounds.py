@@ -12,7 +12,8 @@ from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, located
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform
-from workers import compact, encode, targets
+from workers.handlers.segments import compact, encode
+from workers.helpers import targets
 
 pytestmark = pytest.mark.usefixtures("journaled", "at_once")
 

@@ -7,7 +7,7 @@ from storage_nodes.maintenance import layouts
 from tests.support.coded import coded
 from tests.support.drives import ask, big
 from tests.support.work import perform
-from workers import encode, seal
+from workers.handlers.segments import encode, seal
 
 
 def test_a_segment_whose_owner_vanished_is_sealed_once(drives):

@@ -17,7 +17,7 @@ from jobs.enqueue import enqueue
 from jobs.lease import Lease
 from tests.support.broker import Queue
 from tests.support.work import age, family, job, owe
-from workers.dispatcher import Dispatcher, run
+from workers.runtime.dispatcher import Dispatcher, run
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -10,8 +10,8 @@ from jobs.lease import Lease
 from jobs.models import Job, JobDone, JobFamily
 from tests.support.broker import Queue
 from tests.support.work import age, family, job, owe
-from workers.beat import queue_due
-from workers.dispatcher import Dispatcher
+from workers.runtime.beat import queue_due
+from workers.runtime.dispatcher import Dispatcher
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -15,8 +15,8 @@ from storage_nodes.maintenance import layouts
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, ask, big, forget, located
 from tests.support.work import perform, rounds_of
-from workers import collect, encode
-from workers.runner import Pace, run_job
+from workers.handlers.segments import collect, encode
+from workers.runtime.runner import Pace, run_job
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

@@ -12,7 +12,8 @@ from storage_nodes.maintenance import layouts
 from tests.support.coded import payload_of
 from tests.support.drives import MemoryStorage, SealedPack, ask, big, forget, located
 from tests.support.work import perform, rounds_of
-from workers import collect, encode, targets
+from workers.handlers.segments import collect, encode
+from workers.helpers import targets
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

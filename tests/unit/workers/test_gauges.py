@@ -12,7 +12,7 @@ from objstore_django import statements
 from storage_nodes.models import Drive, Node, Zone
 from tenants import accounts
 from tests.support.work import owe
-from workers.gauges import measure
+from workers.runtime.gauges import measure
 
 pytestmark = pytest.mark.django_db
 

@@ -27,8 +27,9 @@ from tests.support.local_store import wait_for
 from tests.support.nodes import RunningNode, running_node
 from tests.support.shard_stores import publish
 from tests.support.work import perform
-from workers import encode, repair
-from workers.journal import SNAPSHOT
+from workers.handlers.integrity import repair
+from workers.handlers.journaling.journal import SNAPSHOT
+from workers.handlers.segments import encode
 
 SOON_S = 0.3
 # Large enough that neither a copy nor a shard of it is read without a thread.

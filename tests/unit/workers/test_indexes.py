@@ -3,7 +3,7 @@
 from jobs.models import Job
 from objects.maintenance import indexes
 from objstore_django import statements
-from workers.indexes import indexes as handler
+from workers.handlers.housekeeping.indexes import indexes as handler
 
 
 def test_a_job_builds_missing_and_interrupted_indexes(database, monkeypatch):

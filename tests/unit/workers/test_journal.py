@@ -26,9 +26,9 @@ from tests.support.journals import (
     reached,
     settle,
 )
-from workers import journal
-from workers import storage as worker_storage
-from workers.journal import MOST_CHANGES, SNAPSHOT
+from workers.handlers.journaling import journal
+from workers.handlers.journaling.journal import MOST_CHANGES, SNAPSHOT
+from workers.helpers import storage as worker_storage
 
 
 def test_a_history_begins_with_a_snapshot(drives: MemoryStorage) -> None:

@@ -4,8 +4,8 @@ import psycopg
 
 from objstore_django import statements
 from tests.support.journals import begin, change, copy_changes, files, kinds, reached
-from workers import journal
-from workers.journal_flush import flush
+from workers.handlers.journaling import journal
+from workers.handlers.journaling.journal_flush import flush
 
 
 def test_pending_changes_are_written_and_nothing_else(drives):

@@ -12,7 +12,7 @@ from objstore_django import statements
 from storage_nodes.cluster.fleet import AVOID_S, Avoided
 from tests.support.clock import FakeClock
 from tests.support.journals import begin, change, copy_changes, files
-from workers.journal import SNAPSHOT, TEND
+from workers.handlers.journaling.journal import SNAPSHOT, TEND
 
 
 def hosts_of(drives, layout, zones=None):

@@ -17,9 +17,9 @@ from tests.support.clock import FakeClock
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes, files, kinds, reached, settle
 from tests.support.work import Claim
-from workers import journal
-from workers.journal import COPY_EVERY_S, LEAST_BYTES, SNAPSHOT
-from workers.runner import run_job
+from workers.handlers.journaling import journal
+from workers.handlers.journaling.journal import COPY_EVERY_S, LEAST_BYTES, SNAPSHOT
+from workers.runtime.runner import run_job
 
 OWED = "SELECT subject FROM job WHERE family = 'journal'"
 

@@ -19,7 +19,7 @@ from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.preview import preview
 from tests.support.commands import run_json
 from tests.support.house import House
-from workers.lifecycle import lifecycle
+from workers.handlers.versions.lifecycle import lifecycle
 
 
 class Bucket:

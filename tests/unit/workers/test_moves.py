@@ -19,7 +19,9 @@ from tests.support.coded import payload_of
 from tests.support.drives import SealedPack
 from tests.support.sparse import coded_packs
 from tests.support.work import perform
-from workers import collect, drain, rebalance, scrub
+from workers.handlers.integrity import scrub
+from workers.handlers.placement import drain, rebalance
+from workers.handlers.segments import collect
 
 pytestmark = pytest.mark.usefixtures("journaled", "registered")
 

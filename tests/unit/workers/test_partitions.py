@@ -12,7 +12,7 @@ from jobs.partitions import BY_DAY, DAYS_AHEAD
 from objstore_django import statements
 from tests.support.nodes import wait_until
 from tests.support.work import owe
-from workers.runner import run_job
+from workers.runtime.runner import run_job
 
 pytestmark = pytest.mark.usefixtures("database")
 

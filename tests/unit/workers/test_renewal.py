@@ -9,7 +9,7 @@ from core.errors import LeaseLost
 from jobs.lease import Lease
 from tests.support.nodes import wait_until
 from tests.support.work import age, family, owe
-from workers.renewal import Renewals
+from workers.runtime.renewal import Renewals
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -16,7 +16,8 @@ from storage_nodes.maintenance import layouts, rebuild
 from tests.support.coded import coded, payload_of
 from tests.support.drives import SealedPack, big, forget, located
 from tests.support.work import perform
-from workers import collect, encode, repair
+from workers.handlers.integrity import repair
+from workers.handlers.segments import collect, encode
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

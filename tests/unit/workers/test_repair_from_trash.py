@@ -20,8 +20,9 @@ from tests.support.nodes import RunningNode, running_node
 from tests.support.shard_stores import content, publish
 from tests.support.verifying import Stock
 from tests.support.work import perform
-from workers import collect, encode, repair
-from workers.storage import run
+from workers.handlers.integrity import repair
+from workers.handlers.segments import collect, encode
+from workers.helpers.storage import run
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

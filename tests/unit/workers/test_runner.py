@@ -17,9 +17,9 @@ from jobs.models import Job, JobDone
 from jobs.step import Step
 from tests.support.units import EACH_STEP, UNITS, Units
 from tests.support.work import family, job, owe
-from workers import stopping
-from workers.context import Context
-from workers.runner import LONGEST_REST_S, Pace, run_job
+from workers.runtime import stopping
+from workers.runtime.context import Context
+from workers.runtime.runner import LONGEST_REST_S, Pace, run_job
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -12,8 +12,8 @@ from jobs.enqueue import enqueue
 from jobs.step import GiveUp, NotYet, Step
 from tests.support.units import Killed, Units, vanish
 from tests.support.work import family, job, owe
-from workers.context import Context
-from workers.runner import run_job
+from workers.runtime.context import Context
+from workers.runtime.runner import run_job
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -14,8 +14,8 @@ from jobs.lease import Lease
 from jobs.step import Step
 from tests.support.units import EACH_STEP, NEVER, UNITS, Killed, Units, vanish
 from tests.support.work import age, family, job, owe
-from workers.context import Context
-from workers.runner import run_job
+from workers.runtime.context import Context
+from workers.runtime.runner import run_job
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -17,7 +17,8 @@ from tests.support.coded import coded
 from tests.support.drives import SealedPack, ask
 from tests.support.sparse import coded_packs
 from tests.support.work import Claim, perform
-from workers import anti_entropy, pacing, scrub
+from workers.handlers.integrity import anti_entropy, scrub
+from workers.runtime import pacing
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

@@ -6,7 +6,7 @@ from core.names import new_id
 from storage_nodes.maintenance import layouts
 from tests.support.drives import ask
 from tests.support.work import perform
-from workers import seal
+from workers.handlers.segments import seal
 
 
 def test_an_open_segment_is_sealed_once_its_lease_has_run_out(drives):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from objstore_django import statements
-from workers.beat import queue_due
+from workers.runtime.beat import queue_due
 
 pytestmark = pytest.mark.usefixtures("journaled")
 

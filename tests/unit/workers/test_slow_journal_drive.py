@@ -13,7 +13,7 @@ from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.formats.shard_name import FileName
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes, files
-from workers import journal
+from workers.handlers.journaling import journal
 
 SLOW_S = 3.0
 

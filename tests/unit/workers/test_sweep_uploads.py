@@ -16,7 +16,7 @@ from jobs.models import JobFamily
 from tests.support.clock import FakeClock
 from tests.support.drives import ask
 from tests.support.work import perform
-from workers import sweep_uploads
+from workers.handlers.versions import sweep_uploads
 
 TENANT, BUCKET = new_id(), new_id()
 PERIOD_S = float(SWEEP_UPLOADS.every_s or 0)

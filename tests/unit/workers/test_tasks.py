@@ -17,8 +17,8 @@ from jobs.catalogue import ENCODE, FAMILIES, SEAL, USAGE
 from objstore_django import statements
 from objstore_site.celery import app
 from tests.support.work import owe
-from workers.registry import handler_of
-from workers.tasks import TASKS, Due, lying, publish
+from workers.runtime.registry import handler_of
+from workers.runtime.tasks import TASKS, Due, lying, publish
 
 
 def test_every_family_has_a_task_and_a_queue_of_its_own():

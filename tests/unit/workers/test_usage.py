@@ -13,8 +13,8 @@ from jobs.catalogue import USAGE
 from objstore_django import statements
 from tenants import accounts
 from tests.support.work import job, owe
-from workers.runner import Pace, run_job
-from workers.usage import FOLD
+from workers.handlers.versions.usage import FOLD
+from workers.runtime.runner import Pace, run_job
 
 pytestmark = pytest.mark.usefixtures("database")
 

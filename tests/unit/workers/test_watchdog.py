@@ -6,7 +6,7 @@ import pytest
 
 from jobs.catalogue import USAGE
 from tests.support.work import age, owe
-from workers.watchdog import DEAF_AFTER_S, Watch, oldest_waiting_s
+from workers.runtime.watchdog import DEAF_AFTER_S, Watch, oldest_waiting_s
 
 LONG = DEAF_AFTER_S + 1
 

@@ -15,7 +15,7 @@ from objstore_events.senders import Destination
 from tests.support.journals import copy_changes, settle
 from tests.support.rebuilding import take_snapshot
 from tests.support.work import perform
-from workers.events import events
+from workers.handlers.notifications.events import events
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from tests.support.journals import copy_changes
 from tests.support.rebuilding import spill, take_snapshot
 from tests.support.rebuilt import Source
 from tests.support.tables import rows
-from workers.journal import SNAPSHOT
+from workers.handlers.journaling.journal import SNAPSHOT
 
 
 def go_on(source: Source) -> None:

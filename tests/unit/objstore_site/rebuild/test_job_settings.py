@@ -10,8 +10,8 @@ from objstore_django import statements
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
-from workers.beat import queue_due
-from workers.runner import run_job
+from workers.runtime.beat import queue_due
+from workers.runtime.runner import run_job
 
 
 def as_an_earlier_release():

@@ -33,7 +33,7 @@ from tests.support.rebuilding import spill, take_snapshot
 from tests.support.rebuilt import Source
 from tests.support.repository import REPOSITORY
 from tests.support.tables import rows
-from workers.journal import SNAPSHOT
+from workers.handlers.journaling.journal import SNAPSHOT
 
 GOLDEN = REPOSITORY / "tests" / "golden"
 

@@ -19,7 +19,7 @@ from tests.support.packed import packed
 from tests.support.rebuilding import spill, take_snapshot
 from tests.support.rebuilt import Source
 from tests.support.work import perform
-from workers.encode import encode
+from workers.handlers.segments.encode import encode
 
 
 @pytest.fixture

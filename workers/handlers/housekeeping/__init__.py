@@ -1,0 +1,1 @@
+"""Database upkeep and slow measurements."""

@@ -1,0 +1,19 @@
+"""Takes the measurements that are too slow for the dispatcher's loop."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from activity import capacity, traffic
+from jobs.catalogue import SURVEY
+from jobs.step import Step
+from storage_nodes.cluster.survey import measure
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+
+@handles(SURVEY)
+def survey(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """The result is kept as the finished job's cursor."""
+    capacity.record()
+    traffic.expire()
+    yield Step(done=1, total=1, cursor=cursor or measure())

@@ -1,0 +1,27 @@
+"""Deletes temporary credentials some time after they have expired."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Any
+
+from core import clock
+from jobs.catalogue import SWEEP_SESSIONS
+from jobs.step import Step
+from tenants.iam.models import IamSession
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+BATCH = 500
+# Until then clients get ExpiredToken, which tells them to renew, instead of InvalidToken.
+KEPT = timedelta(days=1)
+
+
+@handles(SWEEP_SESSIONS)
+def sweep_sessions(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    expired = IamSession.objects.filter(expires_at__lt=clock.now() - KEPT)
+    deleted = cursor or 0
+    while batch := list(expired.values_list("pk", flat=True)[:BATCH]):
+        deleted += IamSession.objects.filter(pk__in=batch).delete()[0]
+        yield Step(done=deleted, cursor=deleted)

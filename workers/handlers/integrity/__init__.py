@@ -1,0 +1,1 @@
+"""Finding and repairing damaged or missing shards."""

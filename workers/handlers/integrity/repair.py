@@ -1,0 +1,280 @@
+"""Puts lost shards of a segment back, on other drives where that is possible.
+
+Owed for a segment by a read that met damage, by a write that fell short, and by the health loop
+for every segment of a drive that is gone, the least redundant first.
+
+A shard is written before any row names it, under an intent that `collect` would clean up after;
+the row changes by compare-and-set. What was on the old drive is retired, never overwritten.
+
+A shard that lies in its drive's trash while the row names it there is taken out before it is called
+missing, and counts once it has been read through. One that lies whole on a drive it was retired
+from is named again (`adoption`) before anything is written.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+from uuid import UUID
+
+from core.config import config
+from core.errors import NotEnoughShards, StoreError
+from core.failpoints import declare
+from core.wording import counted
+from jobs.catalogue import REPAIR
+from jobs.step import NotYet, Step
+from storage_nodes.cluster import placement
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_file import ShardHeader
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import copies, layouts, rebuild, returning
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.layouts import SegmentRow
+from workers.helpers.adoption import adopt_any, is_whole, layout_of, spread
+from workers.helpers.storage import Storage, run, storage
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+# How long until a segment is looked at again that could not be made whole now.
+AGAIN_AFTER_S = 15.0
+# It is not what was read, and is read anew.
+CHANGED = "the segment was modified concurrently"
+CHANGED_AFTER_S = 1.0
+UNREADABLE = "a record is unreadable in every copy of the segment"
+
+CLAIMED = declare("repair.claimed", point="C14", doc="a lost shard is known, nothing written")
+COPIED = declare(
+    "repair.copied", point="C14", doc="the shard is published, the row still names none"
+)
+SWAPPED = declare("repair.swapped", point="C14", doc="the row names the new shard")
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    """Which shards of a segment are in order, which are not, and which could not be asked."""
+
+    good: frozenset[int]
+    broken: dict[int, str]
+    unknown: frozenset[int]
+    trashed: frozenset[int]  # the broken ones that lie in trash
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """What came of an attempt."""
+
+    indexes: list[int]  # shards that are there now
+    others: dict[int, str]  # found bad on the way
+
+
+@handles(REPAIR)
+def repair(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """Make one segment whole."""
+    row = layouts.segment(UUID(subject))
+    if row is None or row.state not in ("sealed", "stored"):
+        return
+    yield from _mend(row, storage(), context)
+
+
+def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
+    shards, doubtful = layout_of(row, here), _doubtful(row)
+    health = run(examine(shards, here, doubtful))
+    if health.trashed:
+        _take_back(row, health.trashed, here)
+        yield Step(done=0, total=len(health.broken))
+        doubtful = _doubtful(row)
+        health = run(examine(shards, here, doubtful))
+    for index in health.good & doubtful.keys():
+        layouts.mended(row, index, row.drives[index])
+    total = len(health.broken)
+    if total:
+        CLAIMED.hit()
+        context.check()
+    if adopt_any(row, health.broken, here):
+        yield Step(done=1, total=total)
+        yield from repair(str(row.id), None, context)  # fewer are broken now
+        return
+    targets = _targets(row, health.broken, here)
+    if targets:
+        yield Step(done=0, total=total)
+        try:
+            restored = run(restore(shards, targets, here))
+        except NotEnoughShards as why:
+            # Nothing was changed; what is lost may come back, with its drive or its node.
+            raise NotYet(why.message, after_s=AGAIN_AFTER_S) from why
+        for index, state in restored.others.items():
+            layouts.noticed(row, index, state)
+        COPIED.hit()
+        context.check()
+        for done, index in enumerate(restored.indexes, start=1):
+            _settle(row, index, targets[index])
+            yield Step(done=done, total=total)
+        SWAPPED.hit()
+        if len(restored.indexes) < len(targets):
+            raise NotYet(UNREADABLE, after_s=AGAIN_AFTER_S)
+    if health.unknown:
+        silent = f"{counted(len(health.unknown), 'shard')} unreachable"
+        raise NotYet(silent, after_s=AGAIN_AFTER_S)
+    if len(targets) < total:
+        waiting = f"{counted(total - len(targets), 'shard')} waiting for a drive"
+        raise NotYet(waiting, after_s=AGAIN_AFTER_S)
+    if not total and spread(row, here):
+        yield Step(done=1)
+        yield from repair(str(row.id), None, context)
+
+
+def _doubtful(row: SegmentRow) -> dict[int, str]:
+    """Shards that are to be read through: index -> what they are if they do not verify.
+
+    Those on record as damaged; copies of which nobody has confirmed that they hold everything,
+    because their gateway was killed.
+    """
+    short = {at: "missing" for at, length in enumerate(row.confirmed or ()) if length < row.size}
+    return short | layouts.known_damage(row)
+
+
+async def examine(
+    shards: CodedLayout | Copies,
+    here: Storage,
+    known: Mapping[int, str],
+    *,
+    thoroughly: bool = False,
+) -> Health:
+    """Ask every drive for its shard. Those `known` to be bad are read through, the others only
+    looked for, unless asked to be thorough.
+    """
+    stores = here.stores
+    good: set[int] = set()
+    broken: dict[int, str] = {}
+    unknown: set[int] = set()
+    trashed: set[int] = set()
+    for index, drive in enumerate(shards.drives):
+        if drive == 0 or here.is_lost(drive):
+            broken[index] = "missing"
+            continue
+        try:
+            found = await stores[drive].stat(_name(shards, index))
+            if found is None or found.trashed:
+                broken[index] = "missing"
+                if found is not None:
+                    trashed.add(index)
+            elif (thoroughly or index in known) and not await is_whole(
+                shards, index, stores[drive]
+            ):
+                broken[index] = known.get(index, "corrupt")
+            else:
+                good.add(index)
+        except (StoreError, OSError, KeyError):
+            unknown.add(index)
+    return Health(frozenset(good), broken, frozenset(unknown), frozenset(trashed))
+
+
+def _take_back(row: SegmentRow, trashed: Collection[int], here: Storage) -> None:
+    """Take these shards out of trash, as long as the row names them where they are.
+
+    One that its drive does not give back now is still there afterwards, and missing like any other.
+    """
+    named = [index for index in trashed if returning.begin(row, index)]
+    run(returning.take_out(row, named, here.stores))
+    still_named = [index for index in named if returning.end(row, index)]
+    if len(still_named) < len(trashed):
+        raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
+
+
+def _targets(row: SegmentRow, broken: Collection[int], here: Storage) -> dict[int, int]:
+    """Where each broken shard goes: another drive, or its own again when there is no other.
+
+    What a crash would leave on another drive is owed to collect from here on; a drive that is still
+    to be cleared of the same shard is passed over.
+    """
+    candidates = here.writable()
+    # A broken shard's own drive is passed over, but takes no place in its zone.
+    lost = {row.drives[index] for index in broken}
+    kept = set(row.drives) - lost
+    others = [drive for drive in candidates if drive.id not in row.drives]
+    # Full and draining drives still count towards their zones.
+    others += [drive for drive in here.drives.values() if drive.id in kept]
+    count = len(broken) + len(row.drives)
+    fresh = iter(placement.replace(others, row.rules, row.id, keep=kept, count=count))
+    takes_writes = {drive.id for drive in candidates}
+    targets = {}
+    for index in sorted(broken):
+        drive = next((d for d in fresh if layouts.begin_shard(row, index, d)), row.drives[index])
+        if drive in takes_writes:
+            targets[index] = drive
+    return targets
+
+
+async def restore(
+    shards: CodedLayout | Copies, targets: Mapping[int, int], here: Storage
+) -> Restored:
+    """Write the shards. A damaged one keeps its name until its whole and durable successor takes
+    that over.
+    """
+    stores = here.stores
+    in_the_way = {
+        index
+        for index, drive in targets.items()
+        if await stores[drive].stat(_name(shards, index)) is not None
+    }
+    if isinstance(shards, CodedLayout):
+        others = await rebuild.restore(shards, targets, stores, in_the_way=in_the_way)
+        return Restored(list(targets), others)
+    return await _restore_copies(shards, targets, in_the_way, here)
+
+
+async def _restore_copies(
+    shards: Copies,
+    targets: Mapping[int, int],
+    in_the_way: Collection[int],
+    here: Storage,
+) -> Restored:
+    """Write the copies.
+
+    While a record verifies nowhere, a copy is made with all the others, a segment has thousands, if
+    the one it replaces can never come back. Any other may have that record when it does.
+    """
+    stores = here.stores
+    space = await copies.read(shards, stores, takes_losses=True)
+    if space.lost:
+        targets = {
+            index: drive
+            for index, drive in targets.items()
+            if await _is_lost_for_good(shards, index, here)
+        }
+        lost = set(space.lost)
+        shards = replace(shards, records=[one for one in shards.records if one not in lost])
+    for index, drive in targets.items():
+        header = ShardHeader.of_copy(here.cluster, _name(shards, index), len(shards.drives))
+        await rebuild.restore_copy(
+            shards, space.content, header, stores[drive], is_in_the_way=index in in_the_way
+        )
+    return Restored(list(targets), dict.fromkeys(space.damaged - targets.keys(), "corrupt"))
+
+
+async def _is_lost_for_good(shards: Copies, index: int, here: Storage) -> bool:
+    """Whether nobody will ever read this copy again: a drive that is gone may come back."""
+    drive = shards.drives[index]
+    if drive == 0 or here.is_removed(drive):
+        return True
+    try:
+        return await here.stores[drive].stat(_name(shards, index)) is None
+    except (StoreError, OSError, KeyError):
+        return False
+
+
+def _settle(row: SegmentRow, index: int, drive: int) -> None:
+    """The row follows; if it has changed meanwhile, everything is looked at anew."""
+    old = row.drives[index]
+    done = (
+        layouts.mended(row, index, drive)
+        if drive == old
+        else layouts.swap_shard(row, index, old=old, new=drive, grace_s=config().jobs.grace_s)
+    )
+    if not done:
+        raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
+
+
+def _name(shards: CodedLayout | Copies, index: int) -> ShardName:
+    return ShardName(shards.segment, shards.epoch, index)

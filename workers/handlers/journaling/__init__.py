@@ -1,0 +1,1 @@
+"""Writing the metadata journal to the drives."""

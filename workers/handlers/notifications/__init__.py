@@ -1,0 +1,1 @@
+"""Queueing and sending bucket notifications."""

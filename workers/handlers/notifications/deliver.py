@@ -1,0 +1,32 @@
+"""Sends the queued events of one target."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+
+from jobs.catalogue import DELIVER
+from jobs.step import NotYet, Step
+from objstore_events import dispatch, targets
+from objstore_events.models import EventTarget
+from objstore_events.senders import SendFailed
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+
+@handles(DELIVER)
+def deliver(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    target = EventTarget.objects.filter(name=subject).first()
+    if target is None:
+        return
+    done = cursor or 0
+    try:
+        with targets.connect(target) as send, closing(dispatch.send_due(target, send)) as batches:
+            for sent in batches:
+                done += sent
+                yield Step(done=done, cursor=done)
+    except SendFailed as error:
+        raise NotYet(
+            f"the target is unavailable: {error}", after_s=dispatch.OUTAGE_WAIT_S
+        ) from error

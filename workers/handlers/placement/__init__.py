@@ -1,0 +1,1 @@
+"""Following changes of the cluster: drains, rebalancing and the default policy."""

@@ -1,0 +1,91 @@
+"""Empties a drive: first its shards, then its journal files."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from core import clock
+from core.config import config
+from core.errors import (
+    StoreError,
+)
+from core.wording import counted
+from jobs.catalogue import DRAIN, JOURNAL
+from jobs.enqueue import enqueue
+from jobs.step import NotYet, Step
+from journal import files as journal_files
+from storage_nodes.cluster.balance import Planner
+from storage_nodes.cluster.draining import ON_DRIVE
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance.layouts import AT_REST
+from storage_nodes.models import Drive
+from storage_nodes.stores.base import ShardStore
+from workers.handlers.journaling.journal import TEND
+from workers.handlers.journaling.journal_copies import Spreader
+from workers.handlers.placement.moves import move_shard
+from workers.helpers.storage import Storage, run, storage
+from workers.runtime.context import Context
+from workers.runtime.pacing import RateLimit
+from workers.runtime.registry import handles
+
+RETRY_S = 5.0
+
+
+@handles(DRAIN)
+def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """Progress counts shards. The job ends only when the drive can be removed."""
+    drive = int(subject)
+    draining = Drive.objects.filter(draining=True).exclude(state=Drive.State.REMOVED)
+    leaving = set(draining.values_list("pk", flat=True))
+    if drive not in leaving:
+        return
+    here = storage()
+    layouts.seal_open(ON_DRIVE, drive)
+    done, total, after, journal_from = cursor or (0, layouts.count(ON_DRIVE, drive), None, 0)
+    planner, limit = Planner(here.drives, here.writable()), RateLimit(config().jobs.move_rate)
+    for listed in layouts.walk(after, f"{AT_REST} AND {ON_DRIVE}", drive):
+        # The drain of another drive may have changed the segment's spread.
+        row = layouts.segment(listed.id)
+        if row is None or drive not in row.drives:
+            continue
+        move = planner.evacuate(row, row.drives.index(drive), "drain")
+        moved = move is not None and move_shard(row, move, here, context)
+        done += moved
+        step = Step(done=done, total=max(done, total), cursor=[done, total, str(row.id), 0])
+        yield from limit.after(moved * row.shard_bytes, step)
+    if left := layouts.count(ON_DRIVE, drive):
+        yield Step(done=done, total=done + left, cursor=[done, done + left, None, 0])
+        raise NotYet(
+            f"{counted(left, 'shard')} left: being written, unreadable, or no other drive has room",
+            after_s=RETRY_S,
+        )
+    if not here.is_lost(drive):
+        try:
+            for number in _move_journal(drive, leaving, journal_from, here):
+                yield Step(done=done, total=done, cursor=[done, done, None, number])
+        except (StoreError, OSError, KeyError) as error:
+            raise NotYet(f"journal files left: {error}", after_s=RETRY_S) from error
+    context.check()
+    draining.filter(pk=drive).update(drained_at=clock.now())
+
+
+def _move_journal(drive: int, leaving: set[int], first: int, here: Storage) -> Iterator[int]:
+    """Yields the number of each file once it has all its copies on other drives."""
+    stores = here.stores
+    names = [name for name in run(_journal_names(stores[drive])) if name.number >= first]
+    holders = run(journal_files.listed(stores)) if names else {}
+    spreader = Spreader(here, leaving)
+    # Drives of a node that is down count, so that an outage does not lower the number of copies.
+    staying = [one for one in here.drives.values() if one.id in stores and one.weight > 0]
+    copies = min(journal_files.COPIES.width, len({one.id for one in staying} - leaving))
+    for name in names:
+        held = run(spreader.spread(name, holders.get(name, {drive})))
+        if len(held - leaving) < max(1, copies) or not spreader.is_spread(name.kind, held):
+            raise NotYet(f"too few drives took the journal file {name}", after_s=RETRY_S)
+        run(journal_files.trash(stores, name, [drive]))
+        yield name.number
+    enqueue(JOURNAL, TEND)
+
+
+async def _journal_names(store: ShardStore) -> list[JournalName]:
+    return [name async for name in store.journal_names()]

@@ -1,0 +1,58 @@
+"""Moves one shard to another drive, in the same steps as a repair.
+
+The new file is announced, written and read back before the segment's row changes by
+compare-and-set. The old file stays readable for the grace period. A crash leaves only garbage.
+"""
+
+import logging
+
+from core.config import config
+from core.errors import (
+    StoreError,
+)
+from core.observability import metrics
+from storage_nodes.cluster.balance import Move
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.maintenance import layouts, rebuild
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.layouts import SegmentRow
+from workers.handlers.integrity import repair
+from workers.helpers.adoption import layout_of
+from workers.helpers.storage import Storage, run
+from workers.runtime.context import Context
+
+log = logging.getLogger(__name__)
+
+
+def move_shard(row: SegmentRow, move: Move, here: Storage, context: Context) -> bool:
+    """False, with the segment unchanged, if it was modified concurrently or a drive failed."""
+    if not layouts.begin_shard(row, move.index, move.drive):
+        return False
+    try:
+        if not run(_write(layout_of(row, here), move, here)):
+            return False
+    except (StoreError, OSError, KeyError) as error:
+        about = {"segment": str(row.id), "drive": move.drive, "why": str(error)}
+        log.warning("Shard move failed", extra=about)
+        return False
+    repair.COPIED.hit()
+    context.check()
+    old, grace_s = row.drives[move.index], config().jobs.grace_s
+    if not layouts.swap_shard(row, move.index, old=old, new=move.drive, grace_s=grace_s):
+        return False
+    metrics.moved_bytes.add((move.reason,), row.shard_bytes)
+    return True
+
+
+async def _write(shards: CodedLayout | Copies, move: Move, here: Storage) -> bool:
+    source = here.stores.get(shards.drives[move.index])
+    if isinstance(shards, CodedLayout) and source is not None:
+        try:
+            await rebuild.copy_shard(shards, move.index, source, here.stores[move.drive])
+        except (StoreError, OSError) as error:
+            about = {"segment": str(shards.segment), "why": str(error)}
+            log.info("Shard copy failed; reconstructing it instead", extra=about)
+        else:
+            return True
+    restored = await repair.restore(shards, {move.index: move.drive}, here)
+    return bool(restored.indexes)

@@ -1,0 +1,126 @@
+"""Walks all segments and makes the moves that `storage_nodes.cluster.balance` plans.
+
+The health monitor queues a pass whenever the writable drives change.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from core import clock
+from core.config import config
+from jobs.catalogue import LONGEST_WAIT_S, REBALANCE
+from jobs.enqueue import enqueue
+from jobs.step import Step
+from objstore_django import statements
+from storage_nodes.cluster import balance, draining
+from storage_nodes.cluster.balance import Load, Planner
+from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance.layouts import AT_REST, NEEDED, SegmentRow
+from workers.handlers.placement.moves import move_shard
+from workers.helpers.storage import Storage, storage
+from workers.runtime.context import Context
+from workers.runtime.pacing import RateLimit
+from workers.runtime.registry import handles
+
+# Segments that need no move are passed in steps of this many.
+PAGE = 200
+# A pass in which moves failed, as while a node restarts, is repeated after this long.
+RETRY_AFTER = timedelta(seconds=60)
+# So is one that began while badly spread segments were still open, as a pack is just after a join.
+OPEN_RETRY_AFTER = timedelta(seconds=20)
+
+# Fresh copies that are about to be erasure-coded are not worth moving.
+_SETTLED = f"""{AT_REST} AND (state = 'stored' OR starts_with(storage_policy, 'rep-')
+    OR coalesce(sealed_at, created) < now() - interval '10 minutes')"""
+_HELD = f"""
+SELECT drive, sum(size / {NEEDED})::bigint, sum((size / {NEEDED})::float8 ^ 2)
+  FROM segment, unnest(drives) AS drive WHERE {_SETTLED} GROUP BY drive
+"""
+
+
+@handles(REBALANCE)
+def rebalance(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """One pass. Progress counts segments."""
+    if not context.detail.get("full"):
+        # The schedule only queues the one job that moves: two would each fill a new drive.
+        enqueue(REBALANCE, detail={"full": True})
+        return
+    here = storage()
+    cursor = cursor or _begin(here)
+    loads = {int(drive): Load(**load) for drive, load in cursor["loads"].items()}
+    writable = here.writable()
+    planner = Planner({**here.drives, **{one.id: one for one in writable}}, writable, loads)
+    limit = RateLimit(config().jobs.move_rate)
+    done, failed = cursor["done"], cursor["failed"]
+    for row in layouts.walk(cursor["after"], f"{_SETTLED} AND created <= %s", cursor["began"]):
+        outcomes = list(_move_shards(row, planner, here, context))
+        done, failed = done + 1, failed or not all(outcomes)
+        if outcomes or done % PAGE == 0:
+            cursor = cursor | {
+                "after": str(row.id),
+                "done": done,
+                "failed": failed,
+                "loads": _to_json(loads),
+            }
+            step = Step(done=done, total=max(done, cursor["total"]), cursor=cursor)
+            yield from limit.after(sum(outcomes) * row.shard_bytes, step)
+    if failed:
+        enqueue(REBALANCE, "retry", run_at=clock.now() + RETRY_AFTER)
+    elif cursor.get("skips_crowded"):
+        # Longer after a long pass, so that an upload of hours does not keep passes running.
+        took = clock.now() - datetime.fromisoformat(cursor["began"])
+        wait = min(max(OPEN_RETRY_AFTER, 10 * took), timedelta(seconds=LONGEST_WAIT_S))
+        enqueue(REBALANCE, "retry", run_at=clock.now() + wait)
+    yield Step(done=done, total=done)
+
+
+def _begin(here: Storage) -> dict[str, Any]:
+    draining.resume_unfinished()
+    held = {drive: (size, squares) for drive, size, squares in statements.rows(_HELD)}
+    return {
+        "began": statements.one("SELECT clock_timestamp()::text"),
+        "after": None,
+        "done": 0,
+        "total": layouts.count(_SETTLED),
+        "failed": False,
+        "skips_crowded": _has_crowded_open_segments(here),
+        "loads": _to_json(balance.loads(here.for_journal(), held)),
+    }
+
+
+def _has_crowded_open_segments(here: Storage) -> bool:
+    """Whether a segment that is still being written will need a move once it is at rest."""
+    writable = here.writable()
+    planner = Planner({**here.drives, **{one.id: one for one in writable}}, writable)
+    return any(
+        set(row.drives) <= planner.drives.keys() and planner.next_move(row)
+        for row in layouts.walk(None, "state IN ('open', 'writing')")
+    )
+
+
+def _to_json(loads: Mapping[int, Load]) -> dict[str, Any]:
+    return {str(drive): asdict(load) for drive, load in loads.items()}
+
+
+def _move_shards(
+    row: SegmentRow, planner: Planner, here: Storage, context: Context
+) -> Iterator[bool]:
+    """Yields whether each move succeeded. Degraded segments are left to repair."""
+    for _ in range(len(row.drives)):
+        if any(drive not in planner.drives or here.is_lost(drive) for drive in row.drives):
+            return
+        move = planner.next_move(row)
+        if move is None or layouts.known_damage(row):
+            return
+        now = layouts.segment(row.id)
+        if now is None or now.state == "dead":
+            return
+        if not now.is_where(row) or not move_shard(row, move, here, context):
+            yield False
+            return
+        planner.moved(row, move)
+        yield True
+        drives = (*row.drives[: move.index], move.drive, *row.drives[move.index + 1 :])
+        row = replace(row, drives=drives)

@@ -1,0 +1,43 @@
+"""Compares both sides of a link. The subject is `LINK:MODE`, with `:all` to include everything."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import asdict
+from typing import Any
+
+from core import clock
+from jobs.catalogue import REPLICATION_VERIFY
+from jobs.step import GiveUp, NotYet, Step
+from replication import admission, backlog, sender
+from replication.compare import Comparison
+from replication.errors import Refused, Unavailable, reason_of
+from replication.inventory import Report
+from replication.models import Link, Resync
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+
+@handles(REPLICATION_VERIFY)
+def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    link_id, mode, *everything = subject.split(":")
+    link = Link.objects.filter(id=link_id).first()
+    rules = backlog.rules_of(link.bucket_id) if link else None
+    if link is None or rules is None:
+        return
+    if mode == "resync":  # queued by an earlier release, whose resync compared both sides
+        backlog.resync(link.bucket_id)
+        return
+    if not link.is_tracked or Resync.objects.filter(bucket_id=link.bucket_id).exists():
+        raise NotYet("waiting for the replication_resync job", after_s=2)
+    after, so_far = cursor or ("", {})
+    report = Report(**so_far)
+    try:
+        with admission.admitted(link.remote_id, subject), sender.connect(link) as target:
+            for key in Comparison(link, rules, target, report, mode, bool(everything)).steps(after):
+                yield Step(done=report.compared, cursor=[key, asdict(report)])
+    except (Refused, Unavailable) as error:
+        raise GiveUp(reason_of(error)) from error
+    Link.objects.filter(id=link.id).update(
+        report={"at": clock.now().isoformat(), "repair": mode == "repair", **asdict(report)}
+    )

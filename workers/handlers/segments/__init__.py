@@ -1,0 +1,1 @@
+"""Sealing, encoding, compacting and collecting segments."""

@@ -1,0 +1,145 @@
+"""Moves what is left in mostly dead segments together, so that their room is free again.
+
+A segment goes when nothing names it any more. One object that stays would hold the room of all that
+lay beside it, so a round looks at the next segments and rewrites those of which little is left. In
+the end it has looked at all of them, and begins anew.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Sequence
+from typing import Any
+from uuid import UUID
+
+from core import clock
+from core.config import config
+from core.errors import LeaseLost, NotEnoughShards, ShardCorrupt, StoreError
+from core.names import new_id
+from jobs import control
+from jobs.catalogue import COMPACT, REPAIR
+from jobs.enqueue import enqueue
+from jobs.step import Step
+from objects.maintenance import rewrite
+from objects.maintenance.rewrite import Sparse
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.maintenance import coded_space, copies, layouts
+from storage_nodes.maintenance.gather import Gathering
+from storage_nodes.maintenance.layouts import SegmentRow
+from storage_nodes.policy import policy
+from storage_nodes.stores.base import Purpose
+from workers.helpers import targets
+from workers.helpers.adoption import layout_of
+from workers.helpers.storage import Storage, run, storage
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+log = logging.getLogger(__name__)
+
+# Segments looked at between two steps, and for how long a round goes on: looking, and as long as
+# some of the last have moved.
+PAGE = 20
+ROUND_S = 0.3
+BUSY_S = 30.0
+# One segment alone is not written anew for less room than this.
+WORTH_BYTES = 1 << 20
+
+
+@handles(COMPACT)
+def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """One round, from where the last one ended; or, on request, a full pass."""
+    here = storage()
+    is_full = context.detail.get("full")
+    after = UUID(cursor or (not is_full and control.last_cursor(COMPACT)) or str(UUID(int=0)))
+    began = clock.monotonic()
+    done = 0
+    jobs = config().jobs
+    while True:
+        last, sparse = rewrite.sparse(
+            after, PAGE, share=jobs.compact_below, rested_s=jobs.compact_after_s
+        )
+        before = done
+        for count in merge(sparse, here, context):
+            done += count
+            yield Step(done=done, cursor=str(after))
+        after = last or UUID(int=0)
+        yield Step(done=done, cursor=str(after))
+        is_over = clock.monotonic() - began > (BUSY_S if done > before else ROUND_S)
+        if last is None or (is_over and not is_full):
+            return
+
+
+def merge(sparse: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
+    """Rewrite these segments; yields how many each new segment has replaced."""
+    for group in _together(sparse):
+        yield _move(group, here, context)
+
+
+def _together(sparse: Sequence[Sparse]) -> Iterator[list[Sparse]]:
+    """Those of one policy, as many as one segment has room for and may move at once."""
+    most = config().coding.segment_size
+    groups: dict[str, list[Sparse]] = {}
+    for one in sparse:
+        if one.extents > targets.MOST_EXTENTS:
+            continue
+        group = groups.setdefault(one.policy, [])
+        if group and (
+            sum(each.named for each in group) + one.named > most
+            or sum(each.extents for each in group) + one.extents > targets.MOST_EXTENTS
+        ):
+            yield group
+            group = groups[one.policy] = []
+        group.append(one)
+    yield from groups.values()
+
+
+def _move(group: Sequence[Sparse], here: Storage, context: Context) -> int:
+    """Write what is left of these segments into one; how many are gone."""
+    if len(group) == 1 and group[0].size - group[0].named < WORTH_BYTES:
+        return 0
+    wanted = policy(group[0].policy)
+    gathering = Gathering(new_id())
+    purpose: Purpose = "shard"
+    drives = targets.drives_for(gathering.target, wanted, here)
+    if len(drives) < wanted.width:
+        purpose = "moved"
+        drives = targets.full_drives_for(gathering.target, wanted, here)
+    if len(drives) < wanted.width:
+        return 0  # the next round may find more
+    taken = [row for one in group if (row := _take(one.id, gathering, here)) is not None]
+    if not gathering.content:
+        return 0  # all of it was deleted meanwhile: collect will bury them
+    try:
+        moved = targets.move(gathering, taken, drives, wanted, here, context, purpose)
+    except LeaseLost:
+        raise
+    except (StoreError, OSError) as why:
+        # A round that failed here would begin here again, and never come to the others.
+        log.error("Segments skipped by compaction", extra={"policy": wanted.name, "why": str(why)})
+        return 0
+    return len(taken) if moved else 0
+
+
+def _take(segment_id: UUID, gathering: Gathering, here: Storage) -> SegmentRow | None:
+    """Gather what is named of one segment; None where it cannot be read whole, or has changed."""
+    row = layouts.segment(segment_id)
+    if row is None or row.state not in ("sealed", "stored"):
+        return None
+    layout = layout_of(row, here)
+    records, ranges = rewrite.named(row.id).records, rewrite.ranges(row.id)
+    bad: dict[int, str] = {}
+    try:
+        if isinstance(layout, CodedLayout):
+            space = run(coded_space.read(layout, here.stores, bad))
+        else:
+            space = run(copies.read(layout, here.stores)).content
+        gathering.take(row.id, records, space, ranges)
+    except NotEnoughShards:
+        for index, state in bad.items():
+            layouts.noticed(row, index, state)  # repair reads through what is on record
+        enqueue(REPAIR, str(row.id))
+        return None
+    except ShardCorrupt as why:
+        log.error("Segment skipped by compaction", extra={"segment": str(row.id), "why": str(why)})
+        return None
+    return row

@@ -1,0 +1,1 @@
+"""Moving versions between tiers, and maintaining remote copies."""

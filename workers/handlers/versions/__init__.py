@@ -1,0 +1,1 @@
+"""Work on the versions and uploads of buckets."""

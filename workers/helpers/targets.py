@@ -1,0 +1,101 @@
+"""New segments for bytes that background work has gathered from others.
+
+Here: which drives get them, writing them, and having the extents follow. Not here: which segments
+are gathered, and when (`encode`, `compact`).
+
+Promise: the sources are buried in the transaction that moves their extents, after every shard of
+the new segment was read back; until then nobody reads it, and a lost attempt leaves garbage only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from uuid import UUID
+
+from core.config import config
+from core.failpoints import declare
+from objects.maintenance import rewrite
+from storage_nodes.cluster.placement import place
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats.shard_file import ShardHeader
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.maintenance import encoder, layouts, rebuild
+from storage_nodes.maintenance.copies import Copies
+from storage_nodes.maintenance.gather import Gathering
+from storage_nodes.maintenance.layouts import SegmentRow
+from storage_nodes.policy import StoragePolicy
+from storage_nodes.stores.base import Purpose
+from workers.helpers.storage import Storage, run
+from workers.runtime.context import Context
+
+# Extents that move at once. Who deletes one of them waits for all, with everybody whose commit is
+# in the same batch; after two seconds they are refused.
+MOST_EXTENTS = 30_000
+
+GATHERED = declare("gather.verified", point="C12", doc="gathered and verified, extents not moved")
+
+
+def drives_for(segment_id: UUID, wanted: StoragePolicy, here: Storage) -> list[int]:
+    """Where the shards go; fewer than the policy wants when too few drives take writes."""
+    return place(here.writable(), wanted, segment_id)
+
+
+def full_drives_for(segment_id: UUID, wanted: StoragePolicy, here: Storage) -> list[int]:
+    """The same for what frees more room than it takes: full drives give of their reserve."""
+    return place(here.for_journal(), wanted, segment_id)
+
+
+def move(
+    gathering: Gathering,
+    sources: Sequence[SegmentRow],
+    drives: Sequence[int],
+    wanted: StoragePolicy,
+    here: Storage,
+    context: Context,
+    purpose: Purpose = "shard",
+) -> bool:
+    """Write what was gathered, and let everything that named the sources name it; false when one of
+    them is not what was read any more, and nothing has changed.
+    """
+    target, owner = gathering.target, f"job {context.job_id}"
+    cell_size = config().coding.cell_size if wanted.layout == "coded" else None
+    size = len(gathering.content)
+    layouts.open_target(
+        target, wanted.name, owner=owner, drives=drives, cell_size=cell_size, size=size
+    )
+    moved = False
+    try:
+        if cell_size is None:
+            run(_write_copies(gathering, drives, here, purpose))
+        else:
+            layout = CodedLayout(
+                cluster=here.cluster,
+                segment=target,
+                epoch=1,
+                policy=wanted,
+                cell_size=cell_size,
+                size=size,
+                drives=drives,
+            )
+            run(encoder.write(layout, gathering.content, here.stores, purpose))
+        GATHERED.hit()
+        context.check()
+        moved = rewrite.move(sources, target, gathering.moved, config().jobs.grace_s)
+    finally:
+        if not moved:
+            layouts.give_up_target(target, owner)
+    return moved
+
+
+async def _write_copies(
+    gathering: Gathering, drives: Sequence[int], here: Storage, purpose: Purpose
+) -> None:
+    content, moved = gathering.content, gathering.moved
+    records = list(zip(moved.after, moved.lengths, strict=True))
+    copies = Copies(
+        segment=gathering.target, epoch=1, drives=drives, size=len(content), records=records
+    )
+    for index, drive in enumerate(drives):
+        name = ShardName(gathering.target, 1, index)
+        header = ShardHeader.of_copy(here.cluster, name, len(drives))
+        await rebuild.restore_copy(copies, content, header, here.stores[drive], purpose=purpose)

@@ -1,0 +1,1 @@
+"""The machinery that schedules, dispatches and runs jobs."""
