@@ -60,7 +60,7 @@ test: venv-test ## Run the test suite on real PostgreSQL and Redis
 test-quick: venv ## The unit and architecture tests, without start-up, rebuild and clusters
 	@$(COMPILE)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit \
-		--ignore tests/unit/objstore_site
+		--ignore tests/unit/objstore_site --ignore tests/unit/journal/rebuild
 
 test-extended: venv ## Slow variants and controls of the whole-store tests, which `make test` leaves out
 	@$(COMPILE)

@@ -1,7 +1,8 @@
 """Rows of owed work, of finished work, and of what an operator changed about a family.
 
 Here: the tables `job`, `job_done`, `job_family` and, because the journal is work owed, `change`.
-Not here: how a row is written (enqueue, the SQL function `owe`) or worked off (workers.runtime.runner).
+Not here: how a row is written (enqueue, the SQL function `owe`) or worked off
+(workers.runtime.runner).
 
 Promise: `job` holds unfinished rows only, at most one per (family, key).
 """

@@ -1,7 +1,8 @@
 """Putting lost shards of a segment back: from any k of a coded one, from any copy of a replicated
 one.
 
-Here: the bytes. Not here: which shard, on which drive (workers.handlers.integrity.repair), rows (`layouts`).
+Here: the bytes. Not here: which shard, on which drive (workers.handlers.integrity.repair), rows
+(`layouts`).
 
 Promise: what is published was computed from verified blocks only, and read back and verified
 before this returns. A shard that nobody can restore raises NotEnoughShards, and then nothing was

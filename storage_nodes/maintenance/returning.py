@@ -3,7 +3,8 @@
 That is so when the database went back to a backup: what it named then has been replaced and trashed
 since. It is also so when a collector that had lost its job trashed a file that came to be named.
 
-Here: the rows and the drives' part. Not here: which shards, reading them through (workers.handlers.integrity.repair).
+Here: the rows and the drives' part. Not here: which shards, reading them through
+(workers.handlers.integrity.repair).
 
 Promise: nothing comes out that the row does not name at that moment, or it is retired anew; what
 came out is on record as missing until somebody has read it through, whatever crashes.
