@@ -26,8 +26,8 @@ from core.names import new_id
 from core.request_context import RequestContext, acting_as
 from objects import blocking
 from objects.access import authorization
+from objects.access.requester import Requester
 from objects.metadata.found import Found
-from objects.services.requester import Requester
 from objects.store import Store
 from objects.values.client import ClientInfo
 from rest import problems, rate_limits

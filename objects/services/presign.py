@@ -19,8 +19,8 @@ from core.config import config
 from core.errors import AccessDenied, ConfigurationError, InvalidArgument
 from core.signing.sigv4_client import Signer
 from objects.access.authorization import authorize
+from objects.access.requester import Requester
 from objects.metadata.found import Found
-from objects.services.requester import Requester
 from objects.store import Store
 from objects.values import wire
 from tenants.principal import SYSTEM, Caller, is_access_key

@@ -10,8 +10,8 @@ from rest_framework.response import Response
 
 from core.errors import InvalidArgument
 from core.io.streams import Body
+from objects.access.requester import Requester
 from objects.services.multipart_uploads import concurrent_upload, multipart
-from objects.services.requester import Requester
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values import lock_state as lock

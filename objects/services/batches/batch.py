@@ -16,11 +16,11 @@ from typing import TypeVar
 
 from core.errors import InvalidArgument, InvalidRequest, PreconditionFailed, SlowDown, StoreError
 from core.io import progress
+from objects.access.requester import Requester
 from objects.metadata.commits import Outcome
 from objects.metadata.outcomes import refusal
 from objects.services.batches.batch_log import log_items
 from objects.services.batches.batch_plan import Item, Plan, plan
-from objects.services.requester import Requester
 from objects.store import Store
 from objects.values import wire
 

@@ -19,9 +19,9 @@ from jobs.enqueue import enqueue
 from jobs.models import FAILED, LEASED, READY, Job, JobDone
 from objects import blocking
 from objects.access.authorization import look_up
+from objects.access.requester import Requester
 from objects.services.batches import batch, batch_prefix
 from objects.services.batches.batch_prefix import PrefixOperation
-from objects.services.requester import Requester
 from objects.values.client import ClientInfo
 from objstore_django import statements, trail
 

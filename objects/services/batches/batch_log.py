@@ -8,11 +8,11 @@ from contextlib import suppress
 from buckets.values import BucketView
 from core import request_context
 from core.errors import StoreError
+from objects.access.requester import Requester
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
 from objects.services.access_logs import delivery
 from objects.services.batches.batch_plan import Item
-from objects.services.requester import Requester
 from objects.store import Store
 
 

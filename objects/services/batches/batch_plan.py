@@ -20,12 +20,12 @@ from core.errors import (
 from core.names import check_key, new_id
 from objects.access import authorization
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
+from objects.access.requester import Requester
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
 from objects.services.copy import PlannedCopy
 from objects.services.listings import history
-from objects.services.requester import Requester
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values import wire

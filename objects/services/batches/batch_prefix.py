@@ -9,12 +9,12 @@ from uuid import UUID
 from core.db.pools import LISTING
 from core.errors import InvalidArgument, NoSuchBucket, NoSuchVersion
 from objects.access.authorization import look_up
+from objects.access.requester import Requester, authorize_listing
 from objects.metadata.found import BucketView
 from objects.services.batches import batch
 from objects.services.batches.batch import Result
 from objects.services.batches.batch_plan import Item
 from objects.services.listings import history, listing
-from objects.services.requester import Requester, authorize_listing
 from objects.store import Store
 from objects.values import wire
 

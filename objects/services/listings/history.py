@@ -11,9 +11,9 @@ from datetime import datetime
 from core.db.pools import LISTING
 from core.errors import InvalidBucketState, NoSuchKey
 from core.names import check_key
+from objects.access.requester import Requester, authorize_listing
 from objects.metadata.found import BucketView
 from objects.services.listings import listing
-from objects.services.requester import Requester, authorize_listing
 from objects.store import Store
 from objects.values import wire
 

@@ -18,10 +18,10 @@ from core.db.pools import LISTING
 from core.errors import DeadlineExceeded
 from objects.access.authorization import access_request
 from objects.access.evaluator import evaluate
+from objects.access.requester import Requester, authorize_listing
 from objects.metadata.found import Found, VersionView
 from objects.services.listings import listing
 from objects.services.listings.search_query import Filter, Query, filters
-from objects.services.requester import Requester, authorize_listing
 from objects.store import Store
 
 MAX_CANDIDATES = 5000

@@ -13,13 +13,13 @@ from dataclasses import dataclass, field
 from core.db.pools import MISC
 from core.errors import InvalidArgument, InvalidPart, NoSuchUpload
 from objects.access import authorization
+from objects.access.requester import Requester
 from objects.access.uploads import require_on_parts
 from objects.metadata import queries
 from objects.metadata.found import Found
 from objects.services import presign
 from objects.services.multipart_uploads import multipart
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
-from objects.services.requester import Requester
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import UNCONDITIONAL, Draft, Written
