@@ -17,6 +17,7 @@ from uuid import UUID
 
 from core.errors import InvalidToken
 from tenants.policy.statements import EVERYONE, Policy
+from tenants.policy.tags import tag_keys
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -157,7 +158,7 @@ def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequen
         "aws:userid": (user_id,),
         "aws:username": (caller.user_name,) if kind == "User" else (),
         "sts:authentication": ("true" if session else "false",),
-        **{f"aws:principaltag/{name}": (value,) for name, value in tags.items()},
+        **tag_keys("aws:principaltag", tags),
     }
     if session is not None:
         keys |= session.claims

@@ -15,6 +15,7 @@ from objects.values.client import Client
 from objects.values.lock_state import Lock
 from objects.values.validation import parse_tagging_header
 from tenants.policy.parser import ARN_PREFIX
+from tenants.policy.tags import tag_values
 from tenants.principal import Caller
 
 # Condition keys, in normalized spelling, that replace what the request says. None: absent.
@@ -54,19 +55,27 @@ class AccessRequest:
             value = _KEYS[key](self)
         elif key in ("s3:requestobjecttagkeys", "aws:tagkeys"):
             return list(self._new_tags())
+        elif "/" in key:
+            name, _, tag = key.partition("/")
+            return tag_values(self._tags(name), tag)
         else:
             value = self._patterned(key)
         return () if value is None else (value,)
 
-    def _patterned(self, key: str) -> str | None:
-        name, _, tag = key.partition(":")[2].partition("/")
-        if name == "existingobjecttag":
-            return self.version.tags.get(tag) if self.version else None
-        if name in ("requestobjecttag", "requesttag"):
-            return self._new_tags().get(tag)
-        if name in ("buckettag", "resourcetag") and self.bucket is not None:
+    def _tags(self, name: str) -> Mapping[str, str]:
+        if name == "s3:existingobjecttag" and self.version is not None:
+            return self.version.tags
+        if name in ("s3:requestobjecttag", "aws:requesttag"):
+            return self._new_tags()
+        if name in ("s3:buckettag", "s3:resourcetag", "aws:resourcetag") and self.bucket:
             tags = self.bucket.configuration.get(BucketTags)
-            return tags.tags.get(tag) if tags else None
+            return tags.tags if tags else {}
+        return {}
+
+    def _patterned(self, key: str) -> str | None:
+        service, _, name = key.partition(":")
+        if service != "s3":
+            return None
         if name in ("prefix", "delimiter", "max-keys") and self.key is None:
             return self.client.query.get(name) if self.action.startswith("s3:ListBucket") else None
         if name.startswith("object-lock-"):

@@ -14,6 +14,7 @@ from tenants.iam.actors import Actor, Keys, change
 from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
 from tenants.models import AccountUser, Tenant
 from tenants.policy.parser import parse_trust_policy
+from tenants.policy.tags import tag_keys
 
 Holder = AccountUser | IamGroup | IamRole
 Entity = Holder | ManagedPolicy | OidcProvider
@@ -158,7 +159,7 @@ def _checked(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _tag_keys(tags: Mapping[str, str]) -> Keys:
-    return {"aws:tagkeys": list(tags)} | {f"aws:requesttag/{k}": [v] for k, v in tags.items()}
+    return {"aws:tagkeys": list(tags)} | tag_keys("aws:requesttag", tags)
 
 
 def _save_named(entity: Any, columns: list[str] | None) -> None:

@@ -20,8 +20,10 @@ ARN_PREFIX = "arn:aws:s3:::"
 _ELEMENTS = {"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"}
 _ACCOUNT = re.compile(r"(?:arn:aws:iam::)?([0-9]{12}|[0-9a-f]{64})(?::root)?")
 # In an ARN, a tenant's name can stand for its account id.
-_IDENTITY = re.compile(r"arn:aws:(iam|sts)::[^:*?]+:(root|(user|role|assumed-role)/[^*?]+)")
-_ACTION = re.compile(r"\*|[A-Za-z0-9*-]+:[A-Za-z0-9*?]+")
+_IDENTITY = re.compile(
+    r"arn:aws:(iam|sts)::[^:*?]+:(root|(user|role|assumed-role|federated-user)/[^*?]+)"
+)
+_ACTION = re.compile(r"\*|[A-Za-z0-9*-]+:[A-Za-z0-9*?_-]+")
 _Document = Mapping[str, Any]
 
 
@@ -94,13 +96,11 @@ def _parse_iam(
 
 
 def _identity_statement(given: _Document, decision: Decision, variables: bool) -> Statement:
-    """Actions of services that do not exist here are accepted, and have no effect."""
+    """Unknown actions are accepted, as at AWS, and have no effect."""
     statement = _statement(given, decision, variables, None)
     for action in _strings(_either(given, "Action"), "Action"):
         if not _ACTION.fullmatch(action):
             raise ValueError(f"the action {action!r} must have the form service:Action")
-        if action.lower().startswith("s3:"):
-            _check_action(action)
     for resource in _strings(_either(given, "Resource"), "Resource"):
         if resource != "*" and not resource.startswith("arn:"):
             raise ValueError(f"the resource {resource!r} must be * or an ARN")

@@ -1,56 +1,95 @@
 """The actions and condition keys that a policy may name."""
 
+import re
+
+# All of S3's actions, including those of features that do not exist here.
 _ACTIONS = """
-AbortMultipartUpload BypassGovernanceRetention CreateBucket CreateBucketMetadataTableConfiguration
+AbortMultipartUpload AssociateAccessGrantsIdentityCenter BypassGovernanceRetention CreateAccessGrant
+CreateAccessGrantsInstance CreateAccessGrantsLocation CreateAccessPoint
+CreateAccessPointForObjectLambda CreateBucket CreateBucketMetadataTableConfiguration CreateJob
+CreateMultiRegionAccessPoint CreateStorageLensGroup DeleteAccessGrant DeleteAccessGrantsInstance
+DeleteAccessGrantsInstanceResourcePolicy DeleteAccessGrantsLocation DeleteAccessPoint
+DeleteAccessPointForObjectLambda DeleteAccessPointPolicy DeleteAccessPointPolicyForObjectLambda
 DeleteBucket DeleteBucketMetadataTableConfiguration DeleteBucketPolicy DeleteBucketWebsite
-DeleteObject DeleteObjectAnnotation DeleteObjectTagging DeleteObjectVersion
-DeleteObjectVersionTagging GetAccelerateConfiguration GetAccountPublicAccessBlock
-GetAnalyticsConfiguration GetBucketAbac GetBucketAcl GetBucketCORS GetBucketDefaultStorageClass
-GetBucketLocation GetBucketLogging GetBucketMetadataTableConfiguration GetBucketNotification
+DeleteJobTagging DeleteMultiRegionAccessPoint DeleteObject DeleteObjectAnnotation
+DeleteObjectTagging DeleteObjectVersion DeleteObjectVersionTagging DeleteStorageLensConfiguration
+DeleteStorageLensConfigurationTagging DeleteStorageLensGroup DescribeJob
+DescribeMultiRegionAccessPointOperation DissociateAccessGrantsIdentityCenter
+GetAccelerateConfiguration GetAccessGrant GetAccessGrantsInstance GetAccessGrantsInstanceForPrefix
+GetAccessGrantsInstanceResourcePolicy GetAccessGrantsLocation GetAccessPoint
+GetAccessPointConfigurationForObjectLambda GetAccessPointForObjectLambda GetAccessPointPolicy
+GetAccessPointPolicyForObjectLambda GetAccessPointPolicyStatus
+GetAccessPointPolicyStatusForObjectLambda GetAccountPublicAccessBlock GetAnalyticsConfiguration
+GetBucketAbac GetBucketAcl GetBucketCORS GetBucketDefaultStorageClass GetBucketLocation
+GetBucketLogging GetBucketMetadataTableConfiguration GetBucketNotification
 GetBucketObjectLockConfiguration GetBucketOwnershipControls GetBucketPolicy GetBucketPolicyStatus
 GetBucketPublicAccessBlock GetBucketRequestPayment GetBucketTagging GetBucketVersioning
-GetBucketWebsite GetEncryptionConfiguration GetIntelligentTieringConfiguration
-GetInventoryConfiguration GetLifecycleConfiguration GetMetricsConfiguration GetObject GetObjectAcl
-GetObjectAnnotation GetObjectAttributes GetObjectLegalHold GetObjectRetention GetObjectTagging
-GetObjectTorrent GetObjectVersion GetObjectVersionAcl GetObjectVersionAttributes
-GetObjectVersionForReplication GetObjectVersionTagging GetObjectVersionTorrent
-GetReplicationConfiguration InitiateReplication ListAllMyBuckets ListBucket
-ListBucketMultipartUploads ListBucketVersions ListMultipartUploadParts ListObjectAnnotations
-ListTagsForResource ObjectOwnerOverrideToBucketOwner PutAccelerateConfiguration
+GetBucketWebsite GetDataAccess GetEncryptionConfiguration GetIntelligentTieringConfiguration
+GetInventoryConfiguration GetJobTagging GetLifecycleConfiguration GetMetricsConfiguration
+GetMultiRegionAccessPoint GetMultiRegionAccessPointPolicy GetMultiRegionAccessPointPolicyStatus
+GetMultiRegionAccessPointRoutes GetObject GetObjectAcl GetObjectAnnotation GetObjectAttributes
+GetObjectLegalHold GetObjectRetention GetObjectTagging GetObjectTorrent GetObjectVersion
+GetObjectVersionAcl GetObjectVersionAttributes GetObjectVersionForReplication
+GetObjectVersionTagging GetObjectVersionTorrent GetReplicationConfiguration
+GetStorageLensConfiguration GetStorageLensConfigurationTagging GetStorageLensDashboard
+GetStorageLensGroup InitiateReplication ListAccessGrants ListAccessGrantsInstances
+ListAccessGrantsLocations ListAccessPoints ListAccessPointsForObjectLambda ListAllMyBuckets
+ListBucket ListBucketMultipartUploads ListBucketVersions ListCallerAccessGrants ListJobs
+ListMultipartUploadParts ListMultiRegionAccessPoints ListObjectAnnotations
+ListStorageLensConfigurations ListStorageLensGroups ListTagsForResource
+ObjectOwnerOverrideToBucketOwner PauseReplication PutAccelerateConfiguration
+PutAccessGrantsInstanceResourcePolicy PutAccessPointConfigurationForObjectLambda
+PutAccessPointPolicy PutAccessPointPolicyForObjectLambda PutAccessPointPublicAccessBlock
 PutAccountPublicAccessBlock PutAnalyticsConfiguration PutBucketAbac PutBucketAcl PutBucketCORS
-PutBucketDefaultStorageClass PutBucketLogging PutBucketNotification
-PutBucketObjectLockConfiguration PutBucketOwnershipControls PutBucketPolicy
-PutBucketPublicAccessBlock PutBucketRequestPayment PutBucketTagging PutBucketVersioning
-PutBucketWebsite PutEncryptionConfiguration PutIntelligentTieringConfiguration
-PutInventoryConfiguration PutLifecycleConfiguration PutMetricsConfiguration PutObject PutObjectAcl
-PutObjectAnnotation PutObjectLegalHold PutObjectRetention PutObjectTagging PutObjectVersionAcl
-PutObjectVersionTagging PutReplicationConfiguration ReplicateDelete ReplicateObject ReplicateTags
-RestoreObject TagResource UntagResource UpdateBucketMetadataAnnotationTableConfiguration
-UpdateBucketMetadataInventoryTableConfiguration UpdateBucketMetadataJournalTableConfiguration
-UpdateObjectEncryption
+PutBucketDefaultStorageClass PutBucketLogging PutBucketNotification PutBucketObjectLockConfiguration
+PutBucketOwnershipControls PutBucketPolicy PutBucketPublicAccessBlock PutBucketRequestPayment
+PutBucketTagging PutBucketVersioning PutBucketWebsite PutEncryptionConfiguration
+PutIntelligentTieringConfiguration PutInventoryConfiguration PutJobTagging PutLifecycleConfiguration
+PutMetricsConfiguration PutMultiRegionAccessPointPolicy PutObject PutObjectAcl PutObjectAnnotation
+PutObjectLegalHold PutObjectRetention PutObjectTagging PutObjectVersionAcl PutObjectVersionTagging
+PutReplicationConfiguration PutStorageLensConfiguration PutStorageLensConfigurationTagging
+ReplicateDelete ReplicateObject ReplicateTags RestoreObject SubmitMultiRegionAccessPointRoutes
+TagResource UntagResource UpdateAccessGrantsLocation
+UpdateBucketMetadataAnnotationTableConfiguration UpdateBucketMetadataInventoryTableConfiguration
+UpdateBucketMetadataJournalTableConfiguration UpdateJobPriority UpdateJobStatus
+UpdateObjectEncryption UpdateStorageLensGroup
 """
-# Includes keys of AWS that never have a value here, so that policies written for S3 can be saved.
+# Includes keys of AWS that never have a value here, so that policies written for AWS can be saved.
 _GLOBAL_KEYS = """
-CalledVia CurrentTime EpochTime FederatedProvider MultiFactorAuthAge MultiFactorAuthPresent
-PrincipalAccount PrincipalArn PrincipalIsAWSService PrincipalOrgID PrincipalOrgPaths
-PrincipalServiceName PrincipalTag/ PrincipalType Referer RequestedRegion RequestTag/ ResourceAccount
-ResourceOrgID ResourceTag/ SecureTransport SourceAccount SourceArn SourceIdentity SourceIp
-SourceOrgID SourceOwner SourceVpc SourceVpce TagKeys TokenIssueTime UserAgent userid username
-ViaAWSService VpcSourceIp
+AssumedRoot CalledVia CalledViaAWSMCP CalledViaFirst CalledViaLast ChatbotSourceArn CurrentTime
+Ec2InstanceSourcePrivateIPv4 Ec2InstanceSourceVpc EpochTime FederatedProvider IsMcpServiceAction
+MultiFactorAuthAge MultiFactorAuthPresent PrincipalAccount PrincipalArn PrincipalIsAWSService
+PrincipalOrgID PrincipalOrgPaths PrincipalServiceName PrincipalServiceNamesList PrincipalTag/
+PrincipalType Referer RequestedRegion RequestTag/ ResourceAccount ResourceOrgID ResourceOrgPaths
+ResourceTag/ SecureTransport SourceAccount SourceArn SourceIdentity SourceIp SourceOrgID
+SourceOrgPaths SourceOwner SourceVpc SourceVpcArn SourceVpce TagKeys TokenIssueTime UserAgent userid
+username ViaAWSMCPService ViaAWSService VpceAccount VpceOrgID VpceOrgPaths VpcSourceIp
 """
 _S3_KEYS = """
-authType BucketTag/ delimiter ExistingObjectTag/ if-match if-none-match max-keys
-object-lock-legal-hold object-lock-mode object-lock-remaining-retention-days
-object-lock-retain-until-date prefix RequestObjectTag/ RequestObjectTagKeys ResourceAccount
-ResourceTag/ signatureversion VersionId x-amz-acl x-amz-content-sha256 x-amz-copy-source
+AccessGrantScope AccessGrantsInstanceArn AccessGrantsLocationScope AccessPointNetworkOrigin
+AccessPointTag/ authType BucketTag/ DataAccessPointAccount DataAccessPointArn delimiter
+destinationRegion ExistingJobOperation ExistingJobPriority ExistingObjectTag/ if-match if-none-match
+InventoryAccessibleOptionalFields isReplicationPauseRequest JobSuspendedCause locationconstraint
+max-keys object-lock-legal-hold object-lock-mode object-lock-remaining-retention-days
+object-lock-retain-until-date ObjectCreationOperation prefix RequestJobOperation RequestJobPriority
+RequestObjectTag/ RequestObjectTagKeys ResourceAccount ResourceTag/ signatureAge signatureversion
+TlsVersion VersionId x-amz-acl x-amz-bucket-namespace x-amz-content-sha256 x-amz-copy-source
 x-amz-grant-full-control x-amz-grant-read x-amz-grant-read-acp x-amz-grant-write
 x-amz-grant-write-acp x-amz-metadata-directive x-amz-object-ownership x-amz-server-side-encryption
 x-amz-server-side-encryption-aws-kms-key-id x-amz-server-side-encryption-customer-algorithm
 x-amz-storage-class x-amz-website-redirect-location
 """
-
-_IAM_KEYS = "AWSServiceName PassedToService PermissionsBoundary PolicyARN"
-_STS_KEYS = "authentication ExternalId RoleSessionName"
+_IAM_KEYS = """
+AssociatedResourceArn AWSServiceName DelegationDuration DelegationRequestOwner FIDO-certification
+FIDO-FIPS-140-2-certification FIDO-FIPS-140-3-certification NotificationChannel
+OrganizationsPolicyId PassedToService PermissionsBoundary PolicyARN RegisterSecurityKey ResourceTag/
+ServiceSpecificCredentialAgeDays ServiceSpecificCredentialServiceName TemplateArn
+"""
+_STS_KEYS = """
+authentication AWSServiceName DurationSeconds ExternalId IdentityTokenAudience RequestContext/
+RequestContextProviders RoleAuthorizedByIdp RoleSessionName SigningAlgorithm SourceIdentity
+TaskPolicyArn TransitiveTagKeys
+"""
 # The claims of an OIDC token that are condition keys, as in `login.example.org:sub`.
 CLAIMS = ("amr", "aud", "azp", "email", "groups", "preferred_username", "sub")
 
@@ -59,14 +98,20 @@ _SERVICES = {"aws": _GLOBAL_KEYS, "s3": _S3_KEYS, "iam": _IAM_KEYS, "sts": _STS_
 _KEYS = frozenset(
     f"{service}:{name.lower()}" for service, names in _SERVICES.items() for name in names.split()
 )
+_KEY = re.compile(r"[^\s:]+:.+")
 
 
 def normalize_key(key: str) -> str:
-    """Lower-case a condition key, but not the tag name after its slash. ValueError if unknown."""
-    provider, _, claim = key.strip().lower().rpartition(":")
-    if claim in CLAIMS and provider and provider.partition(":")[0] not in _SERVICES:
-        return f"{provider}:{claim}"
-    name, slash, tag = key.strip().partition("/")
-    if name.lower() + slash not in _KEYS or (slash and not tag):
+    """Lower-case a condition key, including a tag's name. ValueError if it is unknown.
+
+    Keys of other services and of identity providers, such as `kms:ViaService`, are all accepted.
+    """
+    lowered = key.strip().lower()
+    if lowered.partition(":")[0] in _SERVICES:
+        name, slash, tag = lowered.partition("/")
+        is_known = name + slash in _KEYS and bool(tag) == bool(slash)
+    else:
+        is_known = _KEY.fullmatch(lowered) is not None
+    if not is_known:
         raise ValueError(f"unknown condition key {key!r}")
-    return name.lower() + slash + tag
+    return lowered

@@ -84,6 +84,7 @@ def examples(bucket: str) -> dict[str, Json]:
         "Require TLS": {
             **deny,
             "Action": "s3:*",
+            "Resource": [f"arn:aws:s3:::{bucket}", f"{objects}*"],
             "Condition": {"Bool": {"aws:SecureTransport": "false"}},
         },
         "Protect old versions": deny | {"Action": "s3:DeleteObjectVersion"},
