@@ -116,10 +116,15 @@ def present(user: AccountUser, key_id: str) -> Issued | None:
 
 
 def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) -> Issued:
-    """Issue a successor; the old key is disabled, at once or when `keep_s` seconds have passed."""
+    """Issue a successor with the same expiry and rate limit.
+
+    The old key is disabled, at once or when `keep_s` seconds have passed.
+    """
     with transaction.atomic():
         old = find_key(key_id)
-        issued = add_key(old.user)
+        if old.expires_at is not None and old.expires_at <= now:
+            raise ValidationError(f"The key {key_id} has expired. Create a new key instead.")
+        issued = add_key(old.user, expires_at=old.expires_at)
         if old.rate_limit is not None:
             AccessKey.objects.filter(pk=issued.access_key).update(rate_limit=old.rate_limit)
         if keep_s > 0:

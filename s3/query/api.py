@@ -11,6 +11,7 @@ from typing import Any
 from django.db import transaction
 
 from core import request_context
+from core.config import config
 from core.errors import (
     IDPCommunicationError,
     InvalidAction,
@@ -21,22 +22,23 @@ from core.io import deadline
 from core.io.streams import read_all
 from core.observability import metrics
 from objects.store import Store
-from s3.query import iam, iam_policies, sts, wire
+from s3.query import iam, iam_absent, iam_policies, sts, wire
 from s3.query.authentication import authenticate, usable
 from s3.query.wire import Parameters, Result
 from s3.wire import Call, Operation, Reply
 from tenants.callers import load_caller
-from tenants.iam.actors import Actor, Keys, lock_tenant
+from tenants.iam.actors import Actor, lock_tenant
+from tenants.iam.operations import Keys
 from tenants.principal import Caller
 
 MAX_BODY_BYTES = 128 << 10
-ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS, "sts": sts.ACTIONS}
+ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS | iam_absent.ACTIONS, "sts": sts.ACTIONS}
 
 _WEB_IDENTITY = "AssumeRoleWithWebIdentity"
 _SERVICES = {name: service for service in ACTIONS for name in ACTIONS[service]}
 _SERVICES[_WEB_IDENTITY] = "sts"
 # Ignoring one of these would grant more than the client asked for.
-_UNSUPPORTED = ("PermissionsBoundary", "SerialNumber", "TokenCode", "SourceIdentity", "ProviderId")
+_UNSUPPORTED = ("PermissionsBoundary", "SerialNumber", "TokenCode", "ProviderId")
 # Importing the JWT library and parsing a token must not hold up the event loop.
 _parsers = ThreadPoolExecutor(1, "oidc")
 # Longer than fetching an issuer's metadata and keys may take.
@@ -128,6 +130,8 @@ def _request_keys(call: Call) -> Keys:
         "aws:securetransport": "true" if call.secure else "false",
         "aws:useragent": call.headers.get("user-agent"),
         "aws:referer": call.headers.get("referer"),
+        "aws:requestedregion": config().s3.region,
+        "aws:viaawsservice": "false",
     }
     return {key: [value] for key, value in values.items() if value}
 

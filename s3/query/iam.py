@@ -33,7 +33,7 @@ def list_all(model: type[Holder], actor: Actor, given: Parameters) -> Result:
 
 
 def delete(model: type[Entity], actor: Actor, given: Parameters) -> None:
-    entities.delete(actor, model, _name(model, actor, given, f"Delete{noun(model)}"))
+    entities.delete(actor, model, _name(model, actor, given))
 
 
 def rename(model: type[Holder], actor: Actor, given: Parameters) -> None:
@@ -84,12 +84,6 @@ def update_role_description(actor: Actor, given: Parameters) -> Result:
 def update_assume_role_policy(actor: Actor, given: Parameters) -> None:
     name, text = given["RoleName"], given["PolicyDocument"]
     entities.update(actor, IamRole, name, "UpdateAssumeRolePolicy", trust_policy=text)
-
-
-def list_instance_profiles_for_role(actor: Actor, given: Parameters) -> Result:
-    """There are none. Terraform asks before it deletes a role."""
-    entities.find(actor, IamRole, given["RoleName"], "ListInstanceProfilesForRole")
-    return {"InstanceProfiles": [], "IsTruncated": False}
 
 
 def create_access_key(actor: Actor, given: Parameters) -> Result:
@@ -144,12 +138,11 @@ def update_thumbprints(actor: Actor, given: Parameters) -> None:
 
 
 def tag(model: type[Entity], actor: Actor, given: Parameters) -> None:
-    entities.retag(actor, model, _name(model, actor, given, f"Tag{noun(model)}"), given.tags())
+    entities.tag(actor, model, _name(model, actor, given), given.tags())
 
 
 def untag(model: type[Entity], actor: Actor, given: Parameters) -> None:
-    name = _name(model, actor, given, f"Untag{noun(model)}")
-    entities.retag(actor, model, name, {}, given.members("TagKeys"))
+    entities.untag(actor, model, _name(model, actor, given), given.members("TagKeys"))
 
 
 def list_tags(model: type[Entity], actor: Actor, given: Parameters) -> Result:
@@ -158,30 +151,28 @@ def list_tags(model: type[Entity], actor: Actor, given: Parameters) -> Result:
     if model is ManagedPolicy:
         entity = policies.find(actor, given["PolicyArn"], operation)
     else:
-        entity = entities.find(actor, model, _name(model, actor, given, operation), operation)
+        entity = entities.find(actor, model, _name(model, actor, given), operation)
     found, continuation = shapes.page(given, shapes.tags(entity.tags), lambda one: one["Key"])
     return {"Tags": found, **continuation}
 
 
 def get_account_summary(actor: Actor, given: Parameters) -> Result:
-    actor.require("GetAccountSummary")
+    tenant = entities.find_account(actor, "GetAccountSummary")
     summary = {
         "AccessKeysPerUserQuota": limits.KEYS_PER_USER,
         "GroupsPerUserQuota": limits.GROUPS_PER_USER,
         "VersionsPerPolicyQuota": limits.POLICY_VERSIONS,
-        "Providers": entities.rows(actor.tenant, OidcProvider).count(),
+        "Providers": entities.rows(tenant, OidcProvider).count(),
         **{f"AttachedPoliciesPer{noun(one)}Quota": limits.ATTACHED_POLICIES for one in HOLDERS},
     }
     counted: dict[str, type[Entity]] = {f"{noun(model)}s": model for model in HOLDERS}
     for plural, model in (counted | {"Policies": ManagedPolicy}).items():
-        summary[plural] = entities.rows(actor.tenant, model).count()
+        summary[plural] = entities.rows(tenant, model).count()
         summary[f"{plural}Quota"] = limits.PER_TENANT[model.KIND]
     return {"SummaryMap": [{"key": key, "value": value} for key, value in summary.items()]}
 
 
-def _name(model: type[Entity], actor: Actor, given: Parameters, operation: str) -> str:
-    if model is ManagedPolicy:
-        return policies.find(actor, given["PolicyArn"], operation).name
+def _name(model: type[Entity], actor: Actor, given: Parameters) -> str:
     return _provider(actor, given) if model is OidcProvider else given[f"{noun(model)}Name"]
 
 
@@ -206,7 +197,7 @@ def _key(key: Any) -> dict[str, Any]:
     }
 
 
-_TAGGED: tuple[type[Entity], ...] = (User, IamRole, ManagedPolicy, OidcProvider)
+_TAGGED: tuple[type[Entity], ...] = (User, IamRole, OidcProvider)
 ACTIONS: dict[str, Action] = {
     **{f"Create{noun(model)}": partial(create, model) for model in HOLDERS},
     **{f"List{noun(model)}s": partial(list_all, model) for model in HOLDERS},
@@ -214,6 +205,7 @@ ACTIONS: dict[str, Action] = {
     **{f"Tag{noun(model)}": partial(tag, model) for model in _TAGGED},
     **{f"Untag{noun(model)}": partial(untag, model) for model in _TAGGED},
     **{f"List{noun(model)}Tags": partial(list_tags, model) for model in _TAGGED},
+    "ListPolicyTags": partial(list_tags, ManagedPolicy),
     "GetUser": get_user,
     "UpdateUser": partial(rename, User),
     "GetGroup": get_group,
@@ -225,7 +217,6 @@ ACTIONS: dict[str, Action] = {
     "UpdateRole": update_role,
     "UpdateRoleDescription": update_role_description,
     "UpdateAssumeRolePolicy": update_assume_role_policy,
-    "ListInstanceProfilesForRole": list_instance_profiles_for_role,
     "CreateAccessKey": create_access_key,
     "ListAccessKeys": list_access_keys,
     "UpdateAccessKey": update_access_key,

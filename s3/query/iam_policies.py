@@ -92,6 +92,14 @@ def delete_policy(actor: Actor, given: Parameters) -> None:
     policies.delete(actor, given["PolicyArn"])
 
 
+def tag_policy(actor: Actor, given: Parameters) -> None:
+    policies.tag(actor, given["PolicyArn"], given.tags())
+
+
+def untag_policy(actor: Actor, given: Parameters) -> None:
+    policies.untag(actor, given["PolicyArn"], given.members("TagKeys"))
+
+
 def create_version(actor: Actor, given: Parameters) -> Result:
     arn, text = given["PolicyArn"], given["PolicyDocument"]
     policy = policies.add_version(actor, arn, text, is_default=given.flag("SetAsDefault"))
@@ -197,6 +205,8 @@ ACTIONS: dict[str, Action] = {
     "GetPolicy": get_policy,
     "ListPolicies": list_policies,
     "DeletePolicy": delete_policy,
+    "TagPolicy": tag_policy,
+    "UntagPolicy": untag_policy,
     "CreatePolicyVersion": create_version,
     "GetPolicyVersion": get_version,
     "ListPolicyVersions": list_versions,

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from core.errors import OperationNotImplemented
+from core.errors import ValidationError
 from s3.query.shapes import Action
 from s3.query.wire import Parameters, Result
 from tenants.iam import sessions
-from tenants.iam.actors import Actor, Keys
+from tenants.iam.actors import Actor
+from tenants.iam.operations import Keys
+from tenants.iam.session_tags import SessionTags
 
 
 def get_caller_identity(actor: Actor, given: Parameters) -> Result:
@@ -24,12 +26,16 @@ def get_session_token(actor: Actor, given: Parameters) -> Result:
 
 
 def assume_role(actor: Actor, given: Parameters) -> Result:
-    return _issued(sessions.assume_role(actor, _role_request(given), given.get("ExternalId")))
+    transitive = given.members("TransitiveTagKeys")
+    tags = SessionTags(given.tags(), transitive, given.get("SourceIdentity"))
+    return _issued(sessions.assume_role(actor, _role_request(given), tags, given.get("ExternalId")))
 
 
 def assume_role_with_web_identity(
     claims: Mapping[str, Any], given: Parameters, keys: Keys
 ) -> Result:
+    if given.tags() or given.members("TransitiveTagKeys") or "SourceIdentity" in given:
+        raise ValidationError("A web identity's tags and source identity come from its token.")
     issued = sessions.assume_role_with_web_identity(claims, _role_request(given), keys)
     return _issued(issued) | {
         "SubjectFromWebIdentityToken": claims["sub"],
@@ -39,8 +45,6 @@ def assume_role_with_web_identity(
 
 
 def _role_request(given: Parameters) -> sessions.RoleRequest:
-    if given.tags():
-        raise OperationNotImplemented("Session tags are not supported.")
     return sessions.RoleRequest(
         arn=given["RoleArn"],
         session_name=given["RoleSessionName"],
@@ -61,6 +65,7 @@ def _issued(issued: sessions.Credentials) -> dict[str, Any]:
             "Expiration": session.expires_at,
         },
         "AssumedRoleUser": assumed if session.role_id else None,
+        "SourceIdentity": issued.source_identity,
     }
 
 

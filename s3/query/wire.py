@@ -65,6 +65,8 @@ class Parameters(dict[str, str]):
 
     def tags(self) -> dict[str, str]:
         keys = self.members("Tags", ".Key")
+        if len(set(keys)) < len(keys):
+            raise ValidationError("Two tags have the same key.")
         return {key: self[f"Tags.member.{n}.Value"] for n, key in enumerate(keys, 1)}
 
 

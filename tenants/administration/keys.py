@@ -28,7 +28,7 @@ def create_key(
 @transaction.atomic
 def rotate_key(by: Identity, key_id: str, keep_s: float = 0) -> Issued:
     issued = credentials.rotate(_key(by, key_id), by.actor, now=clock.now(), keep_s=keep_s)
-    if expires_at := by.limit_expiry(None):
+    if expires_at := by.limit_expiry(issued.expires_at):
         AccessKey.objects.filter(pk=issued.access_key).update(expires_at=expires_at)
     return replace(issued, expires_at=expires_at)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
@@ -13,6 +13,7 @@ from django.db import connection, transaction
 from core import clock
 from core.errors import AccessDenied
 from tenants import audit
+from tenants.iam.operations import OPERATIONS, Facts, Keys
 from tenants.models import Tenant
 from tenants.policy.patterns import Context
 from tenants.policy.statements import Decision
@@ -21,9 +22,7 @@ from tenants.principal import Caller
 P = ParamSpec("P")
 T = TypeVar("T")
 
-# Values of condition keys, in normalized spelling.
-Keys = Mapping[str, Sequence[str]]
-
+_NO_FACTS = Facts()
 _ROOT = Decision(True, "The caller is the root user.", "owner")
 _OUT_OF_SESSION = Decision(False, "The session policy does not allow it.", "session_policy")
 
@@ -57,15 +56,18 @@ class Actor:
             return _OUT_OF_SESSION
         return caller.iam_policy.decide(action, resource, context)
 
-    def require(self, operation: str, resource: str = "*", keys: Keys | None = None) -> None:
+    def require(self, operation: str, resource: str = "*", facts: Facts = _NO_FACTS) -> None:
         """Raise unless it may call the IAM operation, such as `CreateUser`."""
         caller = self.caller
         if caller is None:
             return
         if caller.session is not None and not caller.is_role:
             raise AccessDenied("Credentials from GetSessionToken cannot call IAM.")
-        if not self.decide(f"iam:{operation}", resource, keys).allowed:
-            raise AccessDenied(f"{caller.arn} is not authorized to perform iam:{operation}.")
+        row = OPERATIONS[operation]
+        keys = {**row.condition_keys(facts), "aws:resourceaccount": [self.tenant.account_id]}
+        for action in row.actions(facts):
+            if not self.decide(action, resource, keys).allowed:
+                raise AccessDenied(f"{caller.arn} is not authorized to perform {action}.")
 
     def record(self, action: str, entity: Any, /, **detail: Any) -> None:
         """Add an audit entry such as `role.create`."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from django.db import IntegrityError
@@ -10,15 +10,18 @@ from django.db.models import F, QuerySet
 
 from core.errors import DeleteConflict, EntityAlreadyExists, NoSuchEntity
 from tenants.iam import limits
-from tenants.iam.actors import Actor, Keys, change
+from tenants.iam.actors import Actor, change
 from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
+from tenants.iam.operations import Facts
 from tenants.models import AccountUser, Tenant
 from tenants.policy.parser import parse_trust_policy
-from tenants.policy.tags import tag_keys
 
 Holder = AccountUser | IamGroup | IamRole
 Entity = Holder | ManagedPolicy | OidcProvider
 E = TypeVar("E", bound=Entity)
+
+# Those that can make requests, and that a policy can name as a principal.
+Principal = AccountUser | IamRole
 
 HOLDERS: tuple[type[Holder], ...] = (AccountUser, IamGroup, IamRole)
 
@@ -53,11 +56,22 @@ def lookup(tenant: Tenant, model: type[E], name: str) -> E | None:
     return next(iter(exact), alike[0] if len(alike) == 1 else None)
 
 
-def find(actor: Actor, model: type[E], name: str, operation: str, keys: Keys | None = None) -> E:
-    """The entity, if the actor may call `operation` on it."""
+def facts_of(entity: Entity | None, **asked: Any) -> Facts:
+    """`asked` are further fields of `Facts`."""
+    return Facts(resource_tags=getattr(entity, "tags", {}), **asked)
+
+
+def find_account(actor: Actor, operation: str) -> Tenant:
+    """The actor's tenant, if it may call an operation that names no entity."""
+    actor.require(operation)
+    return actor.tenant
+
+
+def find(actor: Actor, model: type[E], name: str, operation: str, **asked: Any) -> E:
+    """The entity, if the actor may call `operation` on it. `asked` is as for `facts_of`."""
     entity = lookup(actor.tenant, model, name)
     arn = entity.arn if entity else iam_arn(actor.tenant.account_id, f"{model.KIND}/{name}")
-    actor.require(operation, arn, keys)
+    actor.require(operation, arn, facts_of(entity, **asked))
     if entity is None:
         raise NoSuchEntity(f"There is no {model.KIND} {name[:128]!r}.")
     return entity
@@ -77,10 +91,9 @@ def create(actor: Actor, /, model: type[E], name: str, **fields: Any) -> E:
         limits.check_name(model.KIND, name)
     fields = _checked(fields) | ({"policy": {"Statement": []}} if model is AccountUser else {})
     entity: Any = model(tenant=actor.tenant, name=name, **fields)
-    actor.require(f"Create{noun(model)}", entity.arn)
-    if fields.get("tags"):
-        # Tags can grant access, through aws:PrincipalTag.
-        actor.require(f"Tag{noun(model)}", entity.arn, _tag_keys(fields["tags"]))
+    actor.require(f"Create{noun(model)}", entity.arn, Facts(request_tags=fields.get("tags", {})))
+    if isinstance(entity, Principal):
+        limits.check_distinct_tags(entity.tags)
     count = rows(actor.tenant, model).count() + 1
     limits.check_count(f"of the kind {model.KIND}", count, limits.PER_TENANT[model.KIND])
     _save_named(entity, None)
@@ -100,23 +113,29 @@ def update(actor: Actor, model: type[E], name: str, operation: str, /, **changes
         actor.record("change", entity, **changes)
         for key, value in changes.items():
             setattr(entity, key, value)
-        actor.require(operation, entity.arn)
+        actor.require(operation, entity.arn, facts_of(entity))
+        if "tags" in changes and isinstance(entity, Principal):
+            limits.check_distinct_tags(entity.tags)
         _save_named(entity, list(changes))
     return entity
 
 
 @change
-def retag(
-    actor: Actor, model: type[Entity], name: str, add: Mapping[str, str], remove: Iterable[str] = ()
-) -> None:
-    removed = list(remove)
-    operation = f"{'Untag' if removed else 'Tag'}{noun(model)}"
-    keys = {"aws:tagkeys": removed} if removed else _tag_keys(add)
-    entity: Any = find(actor, model, name, operation, keys)
-    kept = {key: value for key, value in entity.tags.items() if key not in removed}
-    entity.tags = limits.check_tags(kept | dict(add))
-    entity.save(update_fields=["tags"])
-    actor.record("change", entity, tags=entity.tags)
+def tag(actor: Actor, model: type[Entity], name: str, tags: Mapping[str, str]) -> None:
+    """Add tags, or replace those of the same keys."""
+    replaced = _stored_tag_keys(lookup(actor.tenant, model, name), list(tags))
+    operation = f"Tag{noun(model)}"
+    entity = find(actor, model, name, operation, request_tags=tags, removed_tags=replaced)
+    if isinstance(entity, Principal):
+        limits.check_distinct_tags(tags)
+    _save_tags(actor, entity, replaced, tags)
+
+
+@change
+def untag(actor: Actor, model: type[Entity], name: str, keys: Sequence[str]) -> None:
+    removed = [*keys, *_stored_tag_keys(lookup(actor.tenant, model, name), keys)]
+    entity = find(actor, model, name, f"Untag{noun(model)}", removed_tags=removed)
+    _save_tags(actor, entity, removed, {})
 
 
 @change
@@ -158,8 +177,18 @@ def _checked(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {key: _CHECKS[key](value) if key in _CHECKS else value for key, value in fields.items()}
 
 
-def _tag_keys(tags: Mapping[str, str]) -> Keys:
-    return {"aws:tagkeys": list(tags)} | tag_keys("aws:requesttag", tags)
+def _stored_tag_keys(entity: Entity | None, keys: Sequence[str]) -> list[str]:
+    """The entity's own spellings of `keys`, so that a condition on `aws:TagKeys` sees them too."""
+    fold = str.lower if isinstance(entity, Principal) else str
+    wanted = {fold(key) for key in keys}
+    return [key for key in getattr(entity, "tags", {}) if fold(key) in wanted]
+
+
+def _save_tags(actor: Actor, entity: Any, removed: Sequence[str], added: Mapping[str, str]) -> None:
+    kept = {key: value for key, value in entity.tags.items() if key not in removed}
+    entity.tags = limits.check_tags(kept | dict(added))
+    entity.save(update_fields=["tags"])
+    actor.record("change", entity, tags=entity.tags)
 
 
 def _save_named(entity: Any, columns: list[str] | None) -> None:

@@ -16,7 +16,7 @@ def find_user(actor: Actor, name: str | None, operation: str) -> AccountUser:
     if caller is None or caller.is_role:
         raise ValidationError("A user name is required.")
     user = AccountUser.objects.select_related("tenant").get(pk=caller.user_id)
-    actor.require(operation, user.arn)
+    actor.require(operation, user.arn, entities.facts_of(user))
     return user
 
 

@@ -75,6 +75,12 @@ def check_tags(tags: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+def check_distinct_tags(tags: Mapping[str, str]) -> None:
+    """The tag keys of users, roles and sessions ignore case."""
+    if len({key.lower() for key in tags}) < len(tags):
+        raise ValidationError("Two tag keys differ only in case.", field="tags")
+
+
 def check_document(text: str, parse: Callable[[str], object]) -> str:
     """A valid policy's text, without the byte order mark that an editor may have added."""
     text = text.removeprefix("\ufeff")

@@ -186,8 +186,10 @@ class IamSession(models.Model):
         "self", models.CASCADE, related_name="+", null=True, db_constraint=False
     )
     audience = models.TextField(blank=True)
-    # Condition keys from the provider's token.
+    # Condition keys: the claims of the provider's token, session tags and the source identity.
     claims = models.JSONField(default=dict)
+    # The session tags that the next session of a chain inherits.
+    transitive_tags = models.JSONField(default=dict, db_default={})
     issued_to = models.TextField()
     created = models.DateTimeField()
     expires_at = models.DateTimeField(db_index=True)

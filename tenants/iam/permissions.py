@@ -41,7 +41,7 @@ def delete_inline(actor: Actor, model: type[Holder], name: str, policy_name: str
 @change
 def attach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
     operation = f"Attach{noun(model)}Policy"
-    holder = entities.find(actor, model, name, operation, {"iam:policyarn": [arn]})
+    holder = entities.find(actor, model, name, operation, policy_arn=arn)
     policies.resolve(actor.tenant, arn)
     if arn not in holder.attached_policies:
         holder.attached_policies.append(arn)
@@ -54,7 +54,7 @@ def attach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
 @change
 def detach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
     operation = f"Detach{noun(model)}Policy"
-    holder = entities.find(actor, model, name, operation, {"iam:policyarn": [arn]})
+    holder = entities.find(actor, model, name, operation, policy_arn=arn)
     if arn not in holder.attached_policies:
         raise NoSuchEntity(f"The policy is not attached to the {holder.KIND}.")
     holder.attached_policies.remove(arn)

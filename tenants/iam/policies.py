@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from django.db.models import QuerySet
@@ -18,14 +19,14 @@ from tenants.policy.parser import parse_identity_policy
 
 def resolve(tenant: Tenant, arn: str) -> ManagedPolicy:
     """A built-in policy, or one of the tenant's."""
-    policy = BUILT_IN.get(arn) or entities.lookup(tenant, ManagedPolicy, arn.rpartition("/")[2])
-    if policy is None or policy.arn != arn:
+    policy = _lookup(tenant, arn)
+    if policy is None:
         raise NoSuchEntity(f"There is no policy {arn[:256]!r}.")
     return policy
 
 
-def find(actor: Actor, arn: str, operation: str) -> ManagedPolicy:
-    actor.require(operation, arn)
+def find(actor: Actor, arn: str, operation: str, **asked: Any) -> ManagedPolicy:
+    actor.require(operation, arn, entities.facts_of(_lookup(actor.tenant, arn), **asked))
     policy = resolve(actor.tenant, arn)
     if policy.is_built_in and not operation.startswith(("Get", "List")):
         raise AccessDenied("A built-in policy cannot be changed.")
@@ -39,6 +40,17 @@ def holders(tenant: Tenant, model: type[entities.Holder], arn: str) -> QuerySet[
 
 def create(actor: Actor, name: str, document: str, **fields: Any) -> ManagedPolicy:
     return entities.create(actor, ManagedPolicy, name, versions={"v1": _new(document)}, **fields)
+
+
+@change
+def tag(actor: Actor, arn: str, tags: Mapping[str, str]) -> None:
+    entities.tag(actor, ManagedPolicy, find(actor, arn, "TagPolicy", request_tags=tags).name, tags)
+
+
+@change
+def untag(actor: Actor, arn: str, keys: Sequence[str]) -> None:
+    policy = find(actor, arn, "UntagPolicy", removed_tags=keys)
+    entities.untag(actor, ManagedPolicy, policy.name, keys)
 
 
 @change
@@ -94,6 +106,11 @@ def version(policy: ManagedPolicy, version_id: str) -> dict[str, str]:
     if version_id not in policy.versions:
         raise NoSuchEntity(f"The policy has no version {version_id[:32]!r}.")
     return dict(policy.versions[version_id])
+
+
+def _lookup(tenant: Tenant, arn: str) -> ManagedPolicy | None:
+    policy = BUILT_IN.get(arn) or entities.lookup(tenant, ManagedPolicy, arn.rpartition("/")[2])
+    return policy if policy is not None and policy.arn == arn else None
 
 
 def _new(document: str) -> dict[str, str]:

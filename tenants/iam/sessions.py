@@ -6,8 +6,9 @@ import base64
 import re
 import secrets
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import product
 from typing import Any
 
 from django.db import transaction
@@ -16,8 +17,10 @@ from core import clock
 from core.errors import AccessDenied, InvalidIdentityToken, NoSuchEntity, ValidationError
 from tenants import audit
 from tenants.iam import entities, limits, policies, providers
-from tenants.iam.actors import Actor, Keys, change, context_of, lock_tenant
+from tenants.iam.actors import Actor, change, context_of, lock_tenant
 from tenants.iam.models import IamRole, IamSession, OidcProvider
+from tenants.iam.operations import OPERATIONS, Keys
+from tenants.iam.session_tags import SessionTags
 from tenants.keyring import keyring
 from tenants.models import Tenant
 from tenants.policy.parser import parse_identity_policy, parse_trust_policy
@@ -50,6 +53,7 @@ class Credentials:
     session: IamSession
     secret: str
     token: str
+    source_identity: str | None = None
 
 
 @transaction.atomic
@@ -65,26 +69,35 @@ def get_session_token(actor: Actor, duration_s: int | None) -> Credentials:
 
 
 @transaction.atomic
-def assume_role(actor: Actor, request: RoleRequest, external_id: str | None = None) -> Credentials:
+def assume_role(
+    actor: Actor, request: RoleRequest, tags: SessionTags, external_id: str | None = None
+) -> Credentials:
     """The role must trust the caller. The caller's own policies must allow it too, unless the
     role is in the same tenant and its trust policy names the caller itself.
     """
-    caller, action = actor.caller, "sts:AssumeRole"
+    caller = actor.caller
     assert caller is not None
     role = _locked_role(request)
-    keys = {
-        "sts:rolesessionname": [request.session_name],
-        "sts:externalid": [external_id] if external_id else [],
-    }
-    if role is None or not _may_assume(actor, caller, role, keys):
-        raise AccessDenied(f"{caller.arn} is not authorized to perform {action} on this role.")
+    if role is None:
+        raise _refusal(caller.arn, "sts:AssumeRole")
+    parent = None
+    if caller.session is not None:
+        parent = _chain_parent(caller.session.access_key)
+        tags = tags.inheriting(parent)
+    actions, keys = _needs("AssumeRole", role, request, tags, external_id)
+    for action in actions:
+        if not _may(actor, caller, action, role, keys):
+            raise _refusal(caller.arn, action)
     session = _role_session(role, request, issued_to=caller.arn)
-    if caller.session is None:
+    if parent is None:
         session.source_key_id = caller.key_id
     else:
-        _chain(session, caller.session.access_key)
+        session.parent, session.audience = parent, parent.audience
+        session.source_key_id, session.provider_id = parent.source_key_id, parent.provider_id
+    tags.apply_to(session)
     longest_s = limits.SESSION_DEFAULT_S if caller.is_role else role.max_session_s
-    return _issue(actor.name, session, _duration_s(request, longest_s), caller.expires_at)
+    issued = _issue(actor.name, session, _duration_s(request, longest_s), caller.expires_at)
+    return replace(issued, source_identity=tags.source_identity)
 
 
 @transaction.atomic
@@ -92,10 +105,10 @@ def assume_role_with_web_identity(
     claims: Mapping[str, Any], request: RoleRequest, request_keys: Keys
 ) -> Credentials:
     """`claims` are those of a token that `tenants.iam.oidc` has verified."""
-    refusal = AccessDenied("Not authorized to perform sts:AssumeRoleWithWebIdentity on this role.")
+    operation = "AssumeRoleWithWebIdentity"
     role = _locked_role(request)
     if role is None:
-        raise refusal
+        raise _refusal("The web identity", f"sts:{operation}")
     provider = entities.lookup(role.tenant, OidcProvider, providers.name_of_url(claims["iss"]))
     if provider is None or provider.url.rstrip("/") != claims["iss"].rstrip("/"):
         raise InvalidIdentityToken("The role's tenant has no OIDC provider for this issuer.")
@@ -105,18 +118,22 @@ def assume_role_with_web_identity(
     prefix, given = provider.name.lower(), {**claims, "aud": audience}
     keys = {f"{prefix}:{name}": _strings(given[name]) for name in CLAIMS if name in given}
     keys["aws:federatedprovider"] = [provider.arn]
-    context = context_of({**request_keys, **keys, "sts:rolesessionname": [request.session_name]})
+    tags = SessionTags.of_token(claims)
+    actions, operation_keys = _needs(operation, role, request, tags)
+    context = context_of({**request_keys, **keys, **operation_keys})
     arns = (provider.arn, provider.arn.replace(role.tenant.account_id, role.tenant.name, 1))
     names = [f"Federated:{arn}" for arn in arns]
     trust = parse_trust_policy(role.trust_policy)
     # A wildcard principal can deny a web identity, but never admits one.
-    for known_as in (names, [*names, EVERYONE]):
-        if not trust.decide("sts:AssumeRoleWithWebIdentity", "*", context, known_as).allowed:
-            raise refusal
+    for action, known_as in product(actions, (names, [*names, EVERYONE])):
+        if not trust.decide(action, "*", context, known_as).allowed:
+            raise _refusal("The web identity", action)
     subject = f"{provider.name}:{claims['sub']}"
     session = _role_session(role, request, issued_to=subject)
     session.provider, session.audience, session.claims = provider, audience, keys
-    return _issue(subject, session, _duration_s(request, role.max_session_s), None)
+    tags.apply_to(session)
+    issued = _issue(subject, session, _duration_s(request, role.max_session_s), None)
+    return replace(issued, source_identity=tags.source_identity)
 
 
 @change
@@ -150,8 +167,33 @@ def _locked_role(request: RoleRequest) -> IamRole | None:
     return role if role is not None and role.path == path else None
 
 
-def _may_assume(actor: Actor, caller: Caller, role: IamRole, keys: Keys) -> bool:
-    action, context = "sts:AssumeRole", actor.context(keys)
+def _needs(
+    operation: str,
+    role: IamRole,
+    request: RoleRequest,
+    tags: SessionTags,
+    external_id: str | None = None,
+) -> tuple[list[str], Keys]:
+    """The actions that the request needs, and its condition keys."""
+    facts = entities.facts_of(
+        role,
+        request_tags=tags.tags,
+        transitive_tags=list(tags.transitive_tags),
+        source_identity=tags.source_identity,
+        session_name=request.session_name,
+        external_id=external_id,
+    )
+    row = OPERATIONS[operation]
+    keys = {**row.condition_keys(facts), "aws:resourceaccount": [role.tenant.account_id]}
+    return row.actions(facts), keys
+
+
+def _refusal(who: str, action: str) -> AccessDenied:
+    return AccessDenied(f"{who} is not authorized to perform {action} on this role.")
+
+
+def _may(actor: Actor, caller: Caller, action: str, role: IamRole, keys: Keys) -> bool:
+    context = actor.context(keys)
     trust, own = parse_trust_policy(role.trust_policy), actor.decide(action, role.arn, keys)
     if own.is_explicit_deny or not trust.decide(action, "*", context, caller.names).allowed:
         return False
@@ -177,16 +219,14 @@ def _role_session(role: IamRole, request: RoleRequest, issued_to: str) -> IamSes
     )
 
 
-def _chain(session: IamSession, parent_id: str) -> None:
-    """Tie a session to the one that asked for it, and to what that came from."""
+def _chain_parent(parent_id: str) -> IamSession:
+    """The session that asks for another, if its chain has room."""
     ancestor = parent = IamSession.objects.filter(pk=parent_id).first()
     for _ in range(MAX_CHAIN - 1):
         if ancestor is None or parent is None:
             raise AccessDenied("The caller's session has been revoked.")
         if ancestor.parent_id is None:
-            session.parent, session.audience = parent, parent.audience
-            session.source_key_id, session.provider_id = parent.source_key_id, parent.provider_id
-            return
+            return parent
         ancestor = IamSession.objects.filter(pk=ancestor.parent_id).first()
     raise AccessDenied(f"A chain can have at most {MAX_CHAIN} sessions.")
 

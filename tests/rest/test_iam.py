@@ -1,7 +1,7 @@
 """IAM and STS through boto3, and their effect on S3."""
 
 import json
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 import requests
@@ -263,6 +263,66 @@ def test_chains_of_sessions_are_bounded(api, root):
         session = session.assume(arn)
     with pytest.raises(ClientError, match="at most 5"):
         session.assume(arn)
+
+
+def tags(**values):
+    return [{"Key": key, "Value": value} for key, value in values.items()]
+
+
+def test_session_tags_replace_the_roles_and_transitive_ones_pass_down_a_chain(api, root, bucket):
+    wanted = {"aws:PrincipalTag/team": "red", "aws:SourceIdentity": "desk"}
+    condition = {"StringEquals": wanted, "Null": {"aws:PrincipalTag/once": "true"}}
+    listing = allow("s3:ListBucket", Condition=condition)
+    arn = root.new_role("r", trust(api.tenant.account_id, "sts:*"), listing, allow("sts:*"))
+    untagged = root.new_role("untagged", trust(api.tenant.account_id))
+    root.iam.tag_role(RoleName="r", Tags=tags(team="blue"))
+    passed = {"Tags": tags(TEAM="red", once="1"), "SourceIdentity": "desk"}
+    first = root.assume(arn, **passed, TransitiveTagKeys=["team"])
+
+    assert first.listing(bucket) == "AccessDenied"
+    assert first.assume(arn).listing(bucket) == "OK"
+    assert first.assume(arn).assume(arn).listing(bucket) == "OK"
+    assert root.assume(arn, **passed).assume(arn).listing(bucket) == "AccessDenied"
+    assert error_of(first.assume, arn=untagged) == "AccessDenied"
+    assert error_of(first.assume, arn=arn, Tags=tags(team="blue")) == "ValidationError"
+    assert error_of(first.assume, arn=arn, SourceIdentity="other") == "ValidationError"
+
+
+def test_session_tags_have_limits(api, root):
+    arn = root.new_role("r", trust(api.tenant.account_id, "sts:*"))
+    for wrong in (
+        {"Tags": tags(**{f"k{number}": "" for number in range(51)})},
+        {"Tags": tags(a="1", A="2")},
+        {"Tags": tags(a="1") + tags(a="2")},
+        {"Tags": tags(a="v" * 257)},
+        {"Tags": tags(**{"AWS:a": "1"})},
+        {"TransitiveTagKeys": ["missing"]},
+        {"SourceIdentity": "aws:desk"},
+    ):
+        assert error_of(root.assume, arn=arn, **wrong) == "ValidationError", wrong
+
+
+def test_a_user_cannot_enable_a_key_that_an_admin_disabled(api):
+    user = api.new_user(role="tenant_user")
+    path = f"access-keys/{user.signer.access_key}"
+    api.patch(path, {"enabled": False}, expect=200)
+
+    user.patch(path, {"enabled": True}, expect=403)
+
+    assert user.get(path, expect=200).json()["enabled"] is False
+    assert api.patch(path, {"enabled": True}, expect=200).json()["enabled"] is True
+    assert user.patch(path, {"enabled": False}, expect=200).json()["enabled"] is False
+
+
+def test_a_rotated_key_expires_with_the_old_one_or_with_the_token_that_rotates_it(api):
+    soon, later = (clock.now() + timedelta(hours=hours) for hours in (1, 2))
+    for key_expiry, token_expiry in ((soon, None), (soon, later), (later, soon)):
+        key = credentials.add_key(api.user, expires_at=key_expiry).access_key
+        by = api.new_token(expires_at=token_expiry)
+        successor = by.post(f"access-keys/{key}/rotate", {}, expect=201).json()
+
+        assert credentials.find_key(successor["access_key"]).expires_at == soon
+        assert datetime.fromisoformat(successor["expires_at"]) == soon
 
 
 def test_a_session_token_is_for_s3_only_and_is_swept_after_it_expires(api, root, bucket):

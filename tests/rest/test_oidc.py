@@ -14,12 +14,13 @@ from core.config import override
 from core.names import random_hex
 from tenants import second_factor
 from tenants.iam import oidc
-from tests.rest.aws import Aws, allow, error_of, trust
+from tests.rest.aws import Aws, allow, document, error_of, trust
 from tests.support.dripping import dripping
 from tests.support.issuer import new_key, running_issuer
 from tests.support.nodes import wait_until
 
 WEB_IDENTITY = "sts:AssumeRoleWithWebIdentity"
+TAGS, SOURCE_IDENTITY = "https://aws.amazon.com/tags", "https://aws.amazon.com/source_identity"
 
 
 @pytest.fixture
@@ -63,6 +64,62 @@ def test_claims_decide_who_gets_a_role_and_what_it_reaches(assume, issuer, bucke
 
     assert error_of(s3.put_object, Bucket=bucket, Key="another/file") == "AccessDenied"
     assert error_of(assume, groups=["all"]) == "AccessDenied"
+
+
+def retrust(api, provider, actions, **more):
+    text = trust(provider["arn"], actions, "Federated", **more)
+    Aws.of(api).iam.update_assume_role_policy(RoleName="web", PolicyDocument=text)
+
+
+@pytest.mark.parametrize(
+    "claims",
+    [
+        {TAGS: {"principal_tags": {"Kind": ["guest"]}, "transitive_tag_keys": ["Kind"]}},
+        {f"{TAGS}/principal_tags/Kind": "guest", f"{TAGS}/transitive_tag_keys": ["Kind"]},
+    ],
+    ids=["nested", "flat"],
+)
+def test_a_tokens_tags_and_source_identity_apply_if_the_role_trusts_them(
+    api, assume, provider, bucket, claims
+):
+    iam, claims = Aws.of(api).iam, claims | {SOURCE_IDENTITY: "desk"}
+    guests = {"StringEquals": {"aws:PrincipalTag/kind": "guest", "aws:SourceIdentity": "desk"}}
+    denial = document(allow("s3:*", Condition=guests) | {"Effect": "Deny"})
+    iam.put_role_policy(RoleName="web", PolicyName="guests", PolicyDocument=denial)
+    iam.tag_role(RoleName="web", Tags=[{"Key": "kind", "Value": "staff"}])
+    assert assume().listing(bucket) == "OK"
+    actions = [WEB_IDENTITY, "sts:TagSession", "sts:SetSourceIdentity"]
+    for missing in actions:
+        retrust(api, provider, [action for action in actions if action != missing])
+        assert error_of(assume, **claims) == "AccessDenied"
+    values = {
+        "aws:RequestTag/kind": "guest",
+        "aws:TagKeys": "Kind",
+        "aws:ResourceTag/kind": "staff",
+        "iam:ResourceTag/kind": "staff",
+        "sts:TransitiveTagKeys": "Kind",
+        "sts:SourceIdentity": "desk",
+        "sts:RoleSessionName": "web",
+    }
+    condition = {"StringEquals": values, "Null": {"sts:ExternalId": "true"}}
+    retrust(api, provider, actions, Condition=condition)
+
+    assert assume(**claims).listing(bucket) == "AccessDenied"
+
+
+def test_malformed_tags_in_a_token_are_refused_and_not_dropped(api, assume, provider):
+    retrust(api, provider, "sts:*")
+    for wrong in (
+        {TAGS: [{"principal_tags": {"kind": ["guest"]}}]},
+        {TAGS: {"kind": ["guest"]}},
+        {TAGS: {"principal_tags": {"kind": ["guest", "staff"]}}},
+        {TAGS: {"principal_tags": {"kind": [7]}}},
+        {TAGS: {"principal_tags": {"kind": ["\0"]}}},
+        {TAGS: {"principal_tags": {"kind": ["a"]}}, f"{TAGS}/principal_tags/kind": "b"},
+        {TAGS: {"transitive_tag_keys": ["kind"]}},
+        {SOURCE_IDENTITY: "two words"},
+    ):
+        assert error_of(assume, **wrong) == "InvalidIdentityToken", wrong
 
 
 def test_tokens_that_are_not_valid_are_refused(assume, issuer):

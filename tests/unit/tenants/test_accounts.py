@@ -138,11 +138,15 @@ def test_rotation_can_leave_the_old_key_some_time():
 def test_rotation_never_lengthens_a_keys_life():
     made = accounts.create_tenant("acme")
     moment = clock.now()
-    AccessKey.objects.filter(pk=made.access_key).update(expires_at=moment)
+    expiry = moment + timedelta(seconds=30)
+    AccessKey.objects.filter(pk=made.access_key).update(expires_at=expiry)
 
-    credentials.rotate(made.access_key, now=moment, keep_s=60)
+    issued = credentials.rotate(made.access_key, now=moment, keep_s=60)
 
-    assert AccessKey.objects.get(pk=made.access_key).expires_at == moment
+    assert AccessKey.objects.get(pk=made.access_key).expires_at == expiry
+    assert AccessKey.objects.get(pk=issued.access_key).expires_at == issued.expires_at == expiry
+    with pytest.raises(ValidationError, match="has expired"):
+        credentials.rotate(issued.access_key, now=expiry)
 
 
 def test_a_deleted_key_is_gone():
