@@ -1,5 +1,7 @@
 """The Django application `buckets`."""
 
+import importlib
+
 from django.apps import AppConfig
 
 
@@ -8,3 +10,7 @@ class BucketsConfig(AppConfig):
 
     name = "buckets"
     default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        """Bucket policies follow renamed principals once this module is loaded."""
+        importlib.import_module("buckets.principals")

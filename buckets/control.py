@@ -13,7 +13,8 @@ from uuid import UUID
 
 from django.db import IntegrityError, connection, transaction
 
-from buckets.configuration.access import PublicAccessBlock
+from buckets import principals
+from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.document import Document
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
@@ -184,10 +185,17 @@ def set_limits(bucket_id: UUID, changes: limits.Changes, *, actor: str = "") -> 
         return bucket
 
 
-def configure(bucket_id: UUID, document: Document, *, actor: str = "") -> None:
-    """Set one part of the configuration, unless it conflicts with the others."""
+def configure(
+    bucket_id: UUID, document: Document, *, actor: str = "", is_imported: bool = False
+) -> None:
+    """Set one part of the configuration, unless it conflicts with the others.
+
+    An imported policy may name principals that do not exist here.
+    """
     with locked(bucket_id) as bucket:
         BucketView.of(bucket).configuration.check(document)
+        if isinstance(document, BucketPolicy):
+            principals.check(bucket_id, document, may_be_unknown=is_imported)
         if isinstance(document, BucketEncryption) and document.key_id is not None:
             kms.require_usable(document.key_id, bucket.tenant_id)
         put_document(bucket_id, document.KIND, document.dumps(), actor=actor)

@@ -34,6 +34,10 @@ class BucketPolicy(Document):
         text = text.removeprefix("\ufeff")
         return cls(text, parse_bucket_policy(text, bucket))
 
+    @classmethod
+    def from_row(cls, text: str, bucket: str) -> Self:
+        return cls(text, parse_bucket_policy(text, bucket, is_stored=True))
+
 
 @dataclass(frozen=True, kw_only=True)
 class PublicAccessBlock(Document):

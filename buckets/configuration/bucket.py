@@ -48,7 +48,7 @@ class BucketConfiguration:
 
     def get(self, kind: type[D]) -> D | None:
         if kind.KIND not in self._parsed and kind.KIND in self._stored:
-            self._parsed[kind.KIND] = kind.loads(self._stored[kind.KIND], self._bucket)
+            self._parsed[kind.KIND] = kind.from_row(self._stored[kind.KIND], self._bucket)
         return cast("D | None", self._parsed.get(kind.KIND))
 
     @cached_property

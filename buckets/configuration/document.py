@@ -24,6 +24,11 @@ class Document(ABC):
     def loads(cls, text: str, bucket: str) -> Self:
         """Read the stored form of the named bucket, as this or any earlier release wrote it."""
 
+    @classmethod
+    def from_row(cls, text: str, bucket: str) -> Self:
+        """Like `loads`, but without any limit that applies only to new documents."""
+        return cls.loads(text, bucket)
+
 
 def is_xml_text(text: str) -> bool:
     """Whether XML 1.0 can carry the text, so that every API can return it."""

@@ -68,7 +68,7 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                     elif isinstance(document, DefaultRetention):
                         control.set_object_lock(bucket.id, document, actor=actor)
                     else:
-                        control.configure(bucket.id, document, actor=actor)
+                        control.configure(bucket.id, document, actor=actor, is_imported=True)
                 elif bucket.documents[document.KIND] != document.dumps():
                     left_out[name] = "The bucket here has a different one, which was kept."
         except (StoreError, ClientError) as error:

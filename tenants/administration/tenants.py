@@ -14,6 +14,7 @@ from core.errors import (
 )
 from tenants import accounts, audit
 from tenants.administration import logins
+from tenants.iam import principals
 from tenants.models import AccessKey, ConsoleAccount, Role, Tenant
 from tenants.roles import Identity
 
@@ -56,6 +57,7 @@ def delete(by: Identity, name: str) -> None:
     tenant = Tenant.objects.select_for_update().get(pk=accounts.find_tenant(name).pk)
     if tenant.name == config().cluster.tenant or (by.user and by.user.tenant == tenant):
         raise DeleteConflict("The first tenant and the caller's own cannot be deleted.")
+    principals.forget_tenant(tenant)
     for account in ConsoleAccount.objects.filter(user__tenant=tenant):
         logins.delete(by, account.pk)
     tenant.users.all().delete()

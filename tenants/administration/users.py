@@ -15,6 +15,7 @@ from core.errors import (
 )
 from tenants import accounts, audit
 from tenants.administration import iam, logins
+from tenants.iam import principals
 from tenants.iam.actors import lock_tenant
 from tenants.models import AccountUser, Role
 from tenants.policy.parser import validate_user_policy
@@ -57,7 +58,10 @@ def update(by: Identity, user_id: UUID, **changes: Any) -> AccountUser:
 @transaction.atomic
 def delete(by: Identity, user_id: UUID) -> None:
     """Delete a user with its keys, tokens and console accounts."""
+    by.require(Role.TENANT_ADMIN)
+    lock_tenant(by.users().get(pk=user_id).tenant_id)
     user = _changeable(by, user_id)
+    principals.forget(user)
     for account in user.console_accounts.all():
         logins.delete(by, account.pk)
     user.delete()

@@ -8,8 +8,8 @@ from typing import Any, TypeVar
 from django.db import IntegrityError
 from django.db.models import F, QuerySet
 
-from core.errors import DeleteConflict, EntityAlreadyExists, NoSuchEntity
-from tenants.iam import limits
+from core.errors import DeleteConflict, EntityAlreadyExists, MalformedPolicyDocument, NoSuchEntity
+from tenants.iam import limits, principals
 from tenants.iam.actors import Actor, change
 from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
 from tenants.iam.operations import Facts
@@ -94,6 +94,8 @@ def create(actor: Actor, /, model: type[E], name: str, **fields: Any) -> E:
     actor.require(f"Create{noun(model)}", entity.arn, Facts(request_tags=fields.get("tags", {})))
     if isinstance(entity, Principal):
         limits.check_distinct_tags(entity.tags)
+    if isinstance(entity, IamRole):
+        _check_principals(entity.trust_policy, None)
     count = rows(actor.tenant, model).count() + 1
     limits.check_count(f"of the kind {model.KIND}", count, limits.PER_TENANT[model.KIND])
     _save_named(entity, None)
@@ -106,9 +108,12 @@ def create(actor: Actor, /, model: type[E], name: str, **fields: Any) -> E:
 def update(actor: Actor, model: type[E], name: str, operation: str, /, **changes: Any) -> E:
     """Set fields of the model. Moving or renaming needs the permission on both ARNs."""
     entity = find(actor, model, name, operation)
+    old_arn = entity.arn
     if "name" in changes:
         limits.check_name(model.KIND, changes["name"])
     changes = {key: new for key, new in _checked(changes).items() if new != getattr(entity, key)}
+    if isinstance(entity, IamRole) and "trust_policy" in changes:
+        _check_principals(changes["trust_policy"], entity)
     if changes:
         actor.record("change", entity, **changes)
         for key, value in changes.items():
@@ -117,6 +122,8 @@ def update(actor: Actor, model: type[E], name: str, operation: str, /, **changes
         if "tags" in changes and isinstance(entity, Principal):
             limits.check_distinct_tags(entity.tags)
         _save_named(entity, list(changes))
+        if isinstance(entity, Principal):
+            principals.follow_move(old_arn, entity)
     return entity
 
 
@@ -146,6 +153,8 @@ def delete(actor: Actor, model: type[Entity], name: str, *, force: bool = False)
         raise DeleteConflict(f"Remove the {model.KIND}'s {' and '.join(left)} first.")
     if isinstance(entity, IamGroup):
         touch(members(entity))
+    if isinstance(entity, Principal):
+        principals.forget(entity)
     actor.record("delete", entity)
     entity.delete()
 
@@ -175,6 +184,16 @@ def _dependents(holder: Holder) -> list[str]:
 
 def _checked(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {key: _CHECKS[key](value) if key in _CHECKS else value for key, value in fields.items()}
+
+
+def _check_principals(trust_policy: str, role: IamRole | None) -> None:
+    principals.hold_arns()
+    if role is not None:
+        role.refresh_from_db(fields=["trust_policy"])
+    if name := principals.find_unknown(trust_policy, role.trust_policy if role else None):
+        raise MalformedPolicyDocument(
+            f"Invalid principal in policy: {name!r} does not exist.", field="trust_policy"
+        )
 
 
 def _stored_tag_keys(entity: Entity | None, keys: Sequence[str]) -> list[str]:

@@ -16,6 +16,7 @@ from django.db import transaction
 from core import clock
 from core.errors import AccessDenied, InvalidIdentityToken, NoSuchEntity, ValidationError
 from tenants import audit
+from tenants.callers import load_caller
 from tenants.iam import entities, limits, policies, providers
 from tenants.iam.actors import Actor, change, context_of, lock_tenant
 from tenants.iam.models import IamRole, IamSession, OidcProvider
@@ -78,7 +79,7 @@ def assume_role(
     caller = actor.caller
     assert caller is not None
     role = _locked_role(request)
-    if role is None:
+    if role is None or _has_moved(caller):
         raise _refusal(caller.arn, "sts:AssumeRole")
     parent = None
     if caller.session is not None:
@@ -123,7 +124,7 @@ def assume_role_with_web_identity(
     context = context_of({**request_keys, **keys, **operation_keys})
     arns = (provider.arn, provider.arn.replace(role.tenant.account_id, role.tenant.name, 1))
     names = [f"Federated:{arn}" for arn in arns]
-    trust = parse_trust_policy(role.trust_policy)
+    trust = parse_trust_policy(role.trust_policy, is_stored=True)
     # A wildcard principal can deny a web identity, but never admits one.
     for action, known_as in product(actions, (names, [*names, EVERYONE])):
         if not trust.decide(action, "*", context, known_as).allowed:
@@ -167,6 +168,12 @@ def _locked_role(request: RoleRequest) -> IamRole | None:
     return role if role is not None and role.path == path else None
 
 
+def _has_moved(caller: Caller) -> bool:
+    """Whether the caller's ARN changed after it was read, so that trust policies have another."""
+    current = load_caller(caller.key_id)
+    return current is None or current.own_names != caller.own_names
+
+
 def _needs(
     operation: str,
     role: IamRole,
@@ -194,7 +201,10 @@ def _refusal(who: str, action: str) -> AccessDenied:
 
 def _may(actor: Actor, caller: Caller, action: str, role: IamRole, keys: Keys) -> bool:
     context = actor.context(keys)
-    trust, own = parse_trust_policy(role.trust_policy), actor.decide(action, role.arn, keys)
+    trust, own = (
+        parse_trust_policy(role.trust_policy, is_stored=True),
+        actor.decide(action, role.arn, keys),
+    )
     if own.is_explicit_deny or not trust.decide(action, "*", context, caller.names).allowed:
         return False
     itself = [name for name in caller.own_names if name != EVERYONE]

@@ -47,10 +47,14 @@ def compile_policy(document: object, source: str = "user_policy") -> Policy:
         raise MalformedPolicyDocument(f"Invalid policy: {error}.") from None
 
 
-def parse_bucket_policy(text: str, bucket: str) -> Policy:
-    """Compile a bucket's policy from JSON text. `MalformedPolicy` names the mistake."""
+def parse_bucket_policy(text: str, bucket: str, *, is_stored: bool = False) -> Policy:
+    """Compile a bucket's policy from JSON text. `MalformedPolicy` names the mistake.
+
+    A stored policy has no size limit, because renaming one of its principals can lengthen it.
+    """
     try:
-        _check_size(text)
+        if not is_stored:
+            _check_size(text)
         document = json.loads(text, object_pairs_hook=_without_duplicates)
         # Refuses what could not be sent back in a response: NaN and lone surrogates.
         json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
@@ -66,17 +70,22 @@ def parse_identity_policy(text: str) -> Policy:
     return _parse_iam(text, "user_policy", _identity_statement)
 
 
-def parse_trust_policy(text: str) -> Policy:
+def parse_trust_policy(text: str, *, is_stored: bool = False) -> Policy:
     """Compile a role's trust policy. Its statements apply to any resource."""
-    return _parse_iam(text, "trust_policy", _trust_statement)
+    return _parse_iam(text, "trust_policy", _trust_statement, is_stored=is_stored)
 
 
 def _parse_iam(
-    text: str, source: str, compile_statement: Callable[[_Document, Decision, bool], Statement]
+    text: str,
+    source: str,
+    compile_statement: Callable[[_Document, Decision, bool], Statement],
+    *,
+    is_stored: bool = False,
 ) -> Policy:
     place = ""
     try:
-        _check_size(text)
+        if not is_stored:
+            _check_size(text)
         document = json.loads(text, object_pairs_hook=_without_duplicates)
         json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
         statements, sids = [], set()

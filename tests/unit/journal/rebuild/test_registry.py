@@ -1,5 +1,6 @@
 """One registry line journals a table, whatever columns it has or gains."""
 
+import json
 from base64 import b32decode
 
 import psycopg
@@ -8,6 +9,8 @@ from django.contrib.auth.models import Group, Permission, User
 from django.db import connection
 from django_otp.oath import totp
 
+from buckets import control
+from buckets.configuration.access import BucketPolicy
 from jobs.models import Change
 from journal import queries, registry, schema, triggers
 from journal.rebuild import tables
@@ -151,3 +154,22 @@ def test_iam_grants_the_same_after_a_rebuild(source, save):
     with session.pointed_at(source.target):
         assert [list(model.objects.order_by("pk").values()) for model in models] == before
         assert load_caller(key.access_key).iam_policy.decide("iam:GetUser", "*").allowed
+
+
+def test_policies_name_a_moved_user_after_a_rebuild(source):
+    accounts.create_tenant("company")
+    accounts.create_user("company", "ann", ["write"])
+    ann = accounts.find_user("company", "ann")
+    actor, allowed = Actor(ann.tenant, "test"), {"Effect": "Allow", "Principal": {"AWS": ann.arn}}
+    iam.create(actor, IamRole, name="r", trust_policy={"Statement": allowed | {"Action": "*"}})
+    text = json.dumps({"Statement": allowed | {"Action": "*", "Resource": "*"}})
+    bucket = control.create(ann.tenant_id, "shared", region="us-east-1")
+    control.configure(bucket.id, BucketPolicy.loads(text, "shared"))
+    iam.update(actor, ann, path="/sales/")
+    copy_changes()
+
+    source.rebuild()
+
+    with session.pointed_at(source.target):
+        assert "user/sales/ann" in control.get("shared").documents["policy"]
+        assert "user/sales/ann" in IamRole.objects.get(name="r").trust_policy
