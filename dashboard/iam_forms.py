@@ -54,7 +54,7 @@ class NewRoleForm(_NewForm):
         initial=_example(
             Principal={"AWS": "arn:aws:iam::TENANT:user/NAME"}, Action="sts:AssumeRole"
         ),
-        help_text="Who may assume the role.",
+        help_text="Who may assume the role. Replace TENANT and NAME with those of a user.",
     )
 
 

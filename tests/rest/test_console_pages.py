@@ -17,6 +17,7 @@ from tenants import audit
 from tenants.iam.built_in import BUILT_IN
 from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
 from tenants.models import AccessKey, AccountUser, ConsoleAccount
+from tests.rest.aws import trust
 from tests.support.console import opened, save
 
 LISTS = ["", "tokens/", "users/", "accounts/", "audit/", "audit/?format=csv", "failures/"]
@@ -237,6 +238,9 @@ def test_iam_entities_are_created_edited_and_deleted(
     assert not rows.exists()
 
     valid = {"url": "https://idp.test"} if "url" in new else {"name": "valid"}
+    if model is IamRole:
+        assert "does not exist" in save(root, start + adding, **new | valid).text
+        valid["trust_policy"] = trust(api.new_user().user.arn)
     listed = save(root, start + adding, **new | valid).text
     before = rows.get()
     assert before.arn in listed
