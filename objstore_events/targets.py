@@ -80,6 +80,16 @@ def add(
     return target, destination.secret
 
 
+def sharing_warning(target: EventTarget) -> str | None:
+    """What an operator must know about a target that all tenants may use."""
+    if target.tenant_id is not None:
+        return None
+    return (
+        f"Every tenant may send events to the target {target.name}, so its receiver must check"
+        " which bucket each event is from."
+    )
+
+
 def find(name: str) -> EventTarget:
     target = EventTarget.objects.filter(name=name).first() if _NAME.fullmatch(name) else None
     if target is None:

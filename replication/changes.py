@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from buckets.configuration.access import ENFORCED
 from buckets.configuration.acl import BUCKET_OWNER, Acl
-from buckets.configuration.replication import ReplicationConfiguration
+from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.values import BucketView
 from core.errors import DeadlineExceeded, NoSuchVersion
 from core.ranges import ByteRange
@@ -47,6 +47,14 @@ class Change:
     transfer: Transfer
     version: Version | None
 
+    @property
+    def rule(self) -> ReplicationRule | None:
+        """The rule whose settings the version gets."""
+        version, rules = self.version, self.bucket.configuration.get(ReplicationConfiguration)
+        if version is None or rules is None:
+            return None
+        return rules.closest(self.destination, version.key, version.tags)
+
     def manifest(self) -> Manifest:
         """The put of the version as it is now. `Refused` if it must not leave the bucket."""
         version, configuration = self.version, self.bucket.configuration
@@ -64,15 +72,14 @@ class Change:
         is_inert = not has_acls or (
             acl.is_public and configuration.public_access.ignore_public_acls
         )
-        rules = configuration.get(ReplicationConfiguration)
-        rule = rules.closest(self.destination, version.key, version.tags) if rules else None
+        rule = self.rule
         return Manifest(
             action="put",
             identity=version.source_id or version.id,
             force=self.transfer.action == Transfer.Action.REPAIR,
             ordinal=version.ordinal or 0,
             checksums=Checksum(**version.checksums) if version.checksums else None,
-            acl=None if is_inert else version.acl,
+            acl=None if is_inert or (rule and rule.owner_override) else version.acl,
             encryption=protection.encryption_to_send(version, rule),
             lock=protection.lock_to_send(version),
             storage_class=(rule.storage_class if rule else None) or "STANDARD",

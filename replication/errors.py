@@ -1,5 +1,7 @@
 """How a call to a destination fails."""
 
+from core.errors import AccessDenied
+
 
 class Unavailable(Exception):
     """The destination did not answer, or is overloaded. One object alone may be the cause."""
@@ -16,4 +18,6 @@ class Refused(Exception):
 def reason_of(error: Exception) -> str:
     """The error as a report shows it, and as PostgreSQL can store it."""
     text = str(error) or type(error).__name__
-    return text.replace("\0", "").encode(errors="replace").decode()[:1000]
+    if isinstance(error, AccessDenied):  # its note names the deciding statement
+        text = " ".join((text, *getattr(error, "__notes__", ())))
+    return text.replace("\0", "").encode(errors="replace").decode()[:2000]

@@ -1,87 +1,72 @@
-"""Saving a bucket's replication rules, and the state of the links that follow from them."""
+"""The links that follow from a bucket's replication rules: their state, and comparing them."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Count, F, Min, Q, QuerySet, Sum
+from django.db.models import BooleanField, Count, ExpressionWrapper, F, Min, Q, QuerySet, Sum
 
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
 from buckets.models import ENABLED, Bucket
 from buckets.values import BucketView
 from core import clock
-from core.errors import AccessDenied, InvalidArgument, InvalidRequest
+from core.errors import InvalidArgument, InvalidRequest
 from core.observability import metrics
 from jobs.catalogue import REPLICATION_VERIFY
 from jobs.enqueue import enqueue
 from jobs.models import Job
-from objects.access.evaluator import evaluate
-from objects.access.request import AccessRequest
+from objects.access import authorization
+from objects.access.requester import Requester, authorize_listing
 from objects.metadata.found import Found
-from objects.services import buckets
-from objects.values.client import Client
+from objects.services.buckets import actor_of
+from objects.store import Store
 from replication import backlog
 from replication.models import Link, Remote, Transfer
+from replication.principal import delegation_of
 from tenants import audit
+from tenants.iam import delegating
 
-_CLASS_NAME = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
-
-
-def check(found: Found, client: Client, rules: ReplicationConfiguration) -> None:
-    """Refuse rules that the caller may not set, or that cannot work."""
-    bucket = found.bucket
-    assert bucket is not None
-    for rule in rules.rules:
-        if rule.storage_class is not None and not _CLASS_NAME.fullmatch(rule.storage_class):
-            raise InvalidArgument("A storage class has upper-case letters, digits and underscores.")
-        needed = [("s3:GetObjectVersionForReplication", bucket)]
-        if remote_of(bucket, rule.destination) is None:
-            target = local_destination(bucket, rule.destination)
-            needed.append(("s3:ReplicateObject", target))
-            if bucket.object_lock:
-                if not target.object_lock:
-                    raise InvalidRequest(f"Enable object lock on {target.name} first.")
-                needed += [("s3:PutObjectRetention", target), ("s3:PutObjectLegalHold", target)]
-            if rule.delete_markers or rule.version_deletes:
-                needed.append(("s3:ReplicateDelete", target))
-        for action, view in needed:
-            request = AccessRequest(
-                found.caller, action, client, view.name, view, f"{rule.prefix or ''}*"
-            )
-            if not evaluate(request).allowed:
-                raise AccessDenied(f"The rule {rule.id} needs {action} on {request.resource}.")
+_LIST = "s3:ListBucketVersions"
 
 
-def configure(found: Found, rules: ReplicationConfiguration | None) -> None:
-    """Replace or remove the rules, which have passed `check`. A removed link loses its backlog."""
-    with buckets.changing(found) as bucket:
-        if rules is None:
-            backlog.lock()
-            buckets.unconfigure(found, ReplicationConfiguration)
-        elif bucket.versioning != ENABLED:
-            raise InvalidRequest("Versioning must be enabled on a bucket to replicate it.")
-        else:
-            backlog.start()
-            buckets.configure(found, rules)
-        wanted = rules.destinations if rules else set()
-        unwanted = Link.objects.filter(bucket_id=bucket.id).exclude(destination__in=wanted)
-        removed, _ = unwanted.delete()
-        # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
-        others = Link.objects.exclude(remote=None).exclude(bucket__tenant_id=bucket.tenant_id)
-        if taken := others.filter(destination__in=wanted).first():
-            raise AccessDenied(f"Another tenant replicates to {taken.destination}.")
-        for arn in wanted:
-            Link.objects.get_or_create(
-                bucket_id=bucket.id, destination=arn, remote=remote_of(bucket, arn)
-            )
-        before = bucket.configuration.get(ReplicationConfiguration)
-        backfill = rules.backfill_since(before) if rules else set()
-        # Finds existing objects, and clears the status of what is no longer to be sent.
-        if removed or backfill:
-            backlog.resync(bucket.id, backfill)
+async def of_bucket(store: Store, who: Requester, bucket_name: str) -> QuerySet[Link]:
+    """The bucket's links, for `describe` and `failures`."""
+    _, bucket = await _authorize(store, who, "s3:GetReplicationConfiguration", bucket_name)
+    rules, unlistable = bucket.configuration.get(ReplicationConfiguration), []
+    for arn in rules.destinations if rules else ():
+        remote_name, name = parse_destination(arn)
+        if remote_name is None:
+            found = await authorization.look_up(store, who.credential, name)
+            if not (found.bucket and authorization.explain(found, who.client, _LIST).allowed):
+                unlistable.append(arn)
+    hides_findings = ExpressionWrapper(Q(destination__in=unlistable), BooleanField())
+    return all_links().filter(bucket_id=bucket.id).annotate(hides_findings=hides_findings)
+
+
+async def verify_bucket(
+    store: Store, who: Requester, bucket_name: str, *, repair: bool, everything: bool
+) -> list[Job]:
+    """`verify` each of the bucket's links."""
+    found, bucket = await _authorize(store, who, "s3:PutReplicationConfiguration", bucket_name)
+
+    def queue() -> list[Job]:
+        return [
+            verify(link, repair=repair, everything=everything, actor=actor_of(found))
+            for link in all_links().filter(bucket_id=bucket.id)
+        ]
+
+    return await store.control(queue)
+
+
+async def _authorize(
+    store: Store, who: Requester, action: str, bucket_name: str
+) -> tuple[Found, BucketView]:
+    """Reports and failures name keys, so they need the right to list as well."""
+    found, bucket = await authorize_listing(store, who, _LIST, bucket_name, "")
+    authorization.require(found, who.client, action)
+    return found, bucket
 
 
 def remote_of(bucket: BucketView, arn: str) -> Remote | None:
@@ -137,6 +122,19 @@ def status(link: Link) -> dict[str, Any]:
         "failed_objects": found["failed"],
         "last_error": link.last_error,
     }
+
+
+def describe(link: Link) -> dict[str, Any]:
+    """`status`, and the principal that the link runs as."""
+    return status(link) | {"runs_as": delegating.arn_of(delegation_of(BucketView.of(link.bucket)))}
+
+
+def report(link: Link) -> dict[str, Any] | None:
+    """The last comparison. It names no keys to a reader who may not list the local destination."""
+    stored: dict[str, Any] | None = link.report
+    if stored and getattr(link, "hides_findings", False):
+        return stored | {"findings": []}
+    return stored
 
 
 def failures(links: Iterable[Link]) -> QuerySet[Transfer]:

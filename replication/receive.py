@@ -17,56 +17,42 @@ from core.names import is_hex
 from objects.encryption import data_keys
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
-from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.services.versions.write import commit_taken, described, take_version
 from objects.store import Store
 from objects.values.draft import Draft
 from objects.values.validation import STORED_HEADERS, check_object
-from replication import protection
+from replication import destination_access, protection
+from replication.destination_access import Writer
 from replication.manifest import Manifest
-
-
-async def receive(store: Store, found: Found, key: str, manifest: Manifest, content: Body) -> None:
-    """Apply a replica. `NoSuchKey` if it amends a version that is not here."""
-    require_versioning(found)
-    await commit(store, found, key, manifest, content, status=REPLICA)
-
-
-def require_versioning(found: Found) -> None:
-    """Refuse replicas unless the bucket can keep every version."""
-    assert found.bucket is not None
-    if found.bucket.versioning != ENABLED:
-        raise InvalidBucketState("The destination bucket must have versioning enabled.")
 
 
 async def commit(
     store: Store,
-    found: Found,
+    writer: Writer,
     key: str,
     manifest: Manifest,
     content: Body,
     *,
-    status: str | None,
     md5: bytes | None = None,
 ) -> None:
-    """The same for any bucket, with the given replication status. The bucket's tenant owns it."""
-    assert found.bucket is not None
-    row, draft = prepare(store, found, key, manifest, status)
+    """Apply a replica or an imported version, which the bucket's tenant then owns.
+
+    `NoSuchKey` if it amends a version that is not here.
+    """
+    found = writer.found
+    row, draft = await prepare(store, writer, key, manifest)
     if manifest.action == "put" and not manifest.is_marker:
         draft.content_md5 = md5
-        taken = await _take(store, found.bucket, manifest, content, draft, row.body)
+        taken = await _take(store, writer.bucket, manifest, content, draft, row.body)
         await commit_taken(store, found, row, taken)
     elif (outcome := await store.commit(row, found)).outcome != "done":
         raise refusal(outcome, row)
 
 
-def prepare(
-    store: Store, found: Found, key: str, manifest: Manifest, status: str | None
-) -> tuple[Row, Draft]:
-    """Validate the manifest. The row still lacks the extents and the envelope of its bytes."""
-    bucket = found.bucket
-    assert bucket is not None
+async def prepare(store: Store, writer: Writer, key: str, manifest: Manifest) -> tuple[Row, Draft]:
+    """Validate and authorize. The row still lacks the extents and the envelope of its bytes."""
+    found, bucket = writer.found, writer.bucket
     _check(store, manifest)
     draft = Draft(
         headers=manifest.headers,
@@ -77,10 +63,14 @@ def prepare(
         encryption=protection.encryption_of_replica(bucket, manifest),
     )
     check_object(key, draft)
+    amended = await destination_access.authorize(store, writer, key, manifest, draft)
+    if not writer.is_import and bucket.versioning != ENABLED:
+        raise InvalidBucketState("The destination bucket must have versioning enabled.")
     body: dict[str, Any] = msgspec.to_builtins(msgspec.structs.asdict(manifest))
     body |= described(manifest.identity, found, key, draft) | {
         "owner_id": None,
-        "replication": status,
+        "replication": None if writer.is_import else REPLICA,
+        "authorized_state": amended,
     }
     body |= protection.lock_columns(bucket, manifest) | {"encryption": None}
     del body["id"]  # the commit chooses it, so a lost answer cannot be settled by it

@@ -19,6 +19,7 @@ from core.errors import (
     NoSuchEntity,
 )
 from core.io import deadline
+from replication import backlog, claims
 from replication.manifest import PROTOCOL, SUBRESOURCE
 from replication.models import Remote
 from replication.remote_client import CLIENT_ERRORS, CONNECT_S, RemoteClient, error_code, secret_of
@@ -50,7 +51,7 @@ def change(
     actor: str,
 ) -> Remote:
     """Set what is given. New connection settings are tested first."""
-    is_new = remote._state.adding
+    is_new, old_server = remote._state.adding, claims.server_of(remote.endpoint)
     if tenant is not None:
         remote.tenant = accounts.find_tenant(tenant)
     if bandwidth is not None:
@@ -75,6 +76,8 @@ def change(
     try:
         with transaction.atomic():
             remote.save()
+            if not is_new and claims.server_of(remote.endpoint) != old_server:
+                _check_claims(remote)
             audit.record(
                 actor,
                 "remote.add" if is_new else "remote.change",
@@ -84,6 +87,26 @@ def change(
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already a remote named {remote.name}.") from None
     return remote
+
+
+def _check_claims(remote: Remote) -> None:
+    backlog.lock()
+    for link in remote.link_set.defer("report"):
+        if rival := claims.rival_of(link):
+            raise InvalidRequest(
+                f"At that endpoint, the buckets {link.bucket} and {rival.bucket} of different"
+                f" tenants would both replicate to {link.target_bucket}."
+            )
+
+
+def sharing_warning(remote: Remote) -> str | None:
+    """What an operator must know about a remote that all tenants may use."""
+    if remote.tenant_id is not None:
+        return None
+    return (
+        f"Every tenant may use the remote {remote.name}, and so write to, delete from and list"
+        " the buckets that its key reaches."
+    )
 
 
 def find(name: str) -> Remote:

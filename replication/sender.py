@@ -21,10 +21,11 @@ from core.observability import metrics
 from objects import blocking
 from objects.models import Version
 from objstore_django import statements
-from replication import backlog, links, ordering
+from replication import backlog, links, ordering, source_access
 from replication.changes import Change
 from replication.errors import Down, Refused, Unavailable, reason_of
 from replication.models import Link, Transfer
+from replication.principal import Principal, delegation_of
 from replication.pump import LARGE_BEGUN, Pump
 from replication.targets.base import Target
 from replication.targets.local import LocalTarget
@@ -48,7 +49,7 @@ _ADOPT = "SELECT adopt_version(v) FROM version v WHERE id = ANY (%s)"
 
 
 @contextmanager
-def connect(link: Link) -> Iterator[Target]:
+def connect(link: Link, principal: Principal) -> Iterator[Target]:
     """The link's destination, if the bucket's tenant may still use it."""
     bucket = BucketView.of(link.bucket)
     target: Target
@@ -56,7 +57,7 @@ def connect(link: Link) -> Iterator[Target]:
         remote = links.remote_of(bucket, link.destination)
         if remote is None:
             target = LocalTarget(
-                blocking.store(), links.local_destination(bucket, link.destination)
+                blocking.store(), links.local_destination(bucket, link.destination), principal
             )
     except StoreError as error:
         raise Down(error.message) from error
@@ -86,8 +87,8 @@ class _Result:
 class Sender:
     """Sends what is due on one link."""
 
-    def __init__(self, link: Link, target: Target) -> None:
-        self._link, self._target = link, target
+    def __init__(self, link: Link, target: Target, principal: Principal) -> None:
+        self._link, self._target, self._principal = link, target, principal
         self._pump: Pump[str] = Pump(_SLOTS)
         self._results: deque[_Result] = deque()
         self._outage: Unavailable | None = None
@@ -105,6 +106,7 @@ class Sender:
             while Link.objects.filter(id=self._link.id).exists():
                 if self._target.unresumable or (not pump.busy and pump.is_turn_over):
                     pump.begin_turn()
+                self._principal.refresh()
                 has_found = self._start()
                 if not pump.busy and self._outage is not None and pump.is_paused:
                     raise self._outage
@@ -142,6 +144,8 @@ class Sender:
         statements.rows(_ASSIGN_ORDINALS, ids)
         versions = Version.objects.in_bulk(ids)
         store, bucket = blocking.store(), BucketView.of(link.bucket)
+        # Under the bucket's lock, so that no transfer runs as the principal of earlier rules.
+        self._principal.refresh(delegation_of(bucket))
         return [
             [
                 Change(store, bucket, link.destination, one, versions.get(one.version_id))
@@ -154,6 +158,7 @@ class Sender:
         for change in changes:
             result = _Result(change.transfer)
             try:
+                await source_access.authorize(self._principal, change)
                 result.is_done = await self._target.apply(change)
             except Exception as error:
                 if not isinstance(error, Refused | Unavailable | StoreError):

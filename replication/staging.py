@@ -14,7 +14,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from buckets.configuration.replication import REPLICA
 from core.db.pools import MISC
 from core.errors import BadDigest, NoSuchKey, NoSuchUpload
 from core.io.streams import EMPTY, Body
@@ -22,7 +21,7 @@ from core.names import new_id
 from objects.encryption import data_keys
 from objects.metadata import queries
 from objects.metadata.commits import Row
-from objects.metadata.found import Found, locations_of
+from objects.metadata.found import locations_of
 from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
 from objects.services.multipart_uploads import multipart
@@ -33,6 +32,7 @@ from objects.store import Store
 from objects.values import chunks
 from objects.values.draft import Draft
 from replication import protection, receive
+from replication.destination_access import Writer
 from replication.manifest import Manifest, Progress
 
 # No S3 request can give a part an ETag with this ending.
@@ -60,27 +60,25 @@ _LOCATE = """
 
 
 async def receive_piece(
-    store: Store, found: Found, key: str, manifest: Manifest, content: Body
+    store: Store, writer: Writer, key: str, manifest: Manifest, content: Body
 ) -> Progress:
     """Answer one request of a replica that comes in pieces."""
-    receive.require_versioning(found)
     assert manifest.piece is not None
-    staging = Staging(store, found, key, manifest)
+    staging = Staging(store, writer, key, manifest)
     await staging.load()
-    if manifest.piece.offset is None and await _is_settled(store, found, key, manifest):
+    if manifest.piece.offset is None and await _is_settled(store, writer, key, manifest):
         await staging.discard()
         return Progress(received=manifest.body_bytes, is_complete=True)
-    return await staging.add(manifest, content, status=REPLICA)
+    return await staging.add(manifest, content)
 
 
-async def _is_settled(store: Store, found: Found, key: str, manifest: Manifest) -> bool:
+async def _is_settled(store: Store, writer: Writer, key: str, manifest: Manifest) -> bool:
     """Whether the version is here already, or was deleted here and is to stay so."""
-    assert found.bucket is not None
     with suppress(NoSuchKey):
         amend = replace(manifest, action="amend", piece=None)
-        await receive.commit(store, found, key, amend, EMPTY, status=REPLICA)
+        await receive.commit(store, writer, key, amend, EMPTY)
         return True
-    given = (found.bucket.id, key, manifest.identity)
+    given = (writer.bucket.id, key, manifest.identity)
     [(is_deleted,)] = await store.lanes.fetch(MISC, "SELECT has_tombstone(%s, %s, %s)", given)
     return is_deleted and not manifest.force
 
@@ -88,10 +86,10 @@ async def _is_settled(store: Store, found: Found, key: str, manifest: Manifest) 
 class Staging:
     """The pieces of one version that have arrived. Call `load` first."""
 
-    def __init__(self, store: Store, found: Found, key: str, manifest: Manifest) -> None:
-        assert found.bucket is not None
+    def __init__(self, store: Store, writer: Writer, key: str, manifest: Manifest) -> None:
         assert manifest.piece is not None
-        self._store, self._found, self._bucket, self._key = store, found, found.bucket, key
+        self._store, self._writer, self._key = store, writer, key
+        self._found, self._bucket = writer.found, writer.bucket
         self._piece_bytes, self._total_bytes = manifest.piece.size, manifest.body_bytes
         self._customer_envelope = protection.customer_envelope(manifest)
         # Everything that decides which bytes a piece holds.
@@ -112,15 +110,13 @@ class Staging:
         self._upload = await queries.upload(lanes, row[0], *where) if row else None
         self._pieces = await lanes.fetch(MISC, _PIECES, (row[0], f"%{_ETAG_SUFFIX}")) if row else []
 
-    async def add(
-        self, manifest: Manifest, content: Body, *, status: str | None, md5: bytes | None = None
-    ) -> Progress:
+    async def add(self, manifest: Manifest, content: Body, *, md5: bytes | None = None) -> Progress:
         """Store the piece if it is the next one, and commit the version once all are here.
 
         `BadDigest` if the whole does not have the given MD5; the pieces are then dropped.
         """
         assert manifest.piece is not None
-        row, draft = receive.prepare(self._store, self._found, self._key, manifest, status)
+        row, draft = await receive.prepare(self._store, self._writer, self._key, manifest)
         if self._upload is None:
             # Refuse before the bytes travel what would be refused after them.
             await check_room(self._store, self._bucket, self._key, manifest.size)

@@ -26,7 +26,7 @@ from rest.views import DataView
 
 Json = dict[str, Any]
 
-_CONDITIONS = [
+CONDITIONS = [
     OpenApiParameter("If-Match", location="header", description="The ETag of an earlier GET."),
     OpenApiParameter("If-None-Match", location="header", description="`*`: only if it is not set."),
 ]
@@ -77,29 +77,29 @@ def part(
             """Read this part of the configuration, with its ETag."""
             found = self.authorize(get_action, bucket)
             assert found.bucket is not None
-            return _response(storage.read(found.bucket))
+            return response_with_etag(storage.read(found.bucket))
 
-        @extend_schema(request=shape, responses=shape, parameters=_CONDITIONS)
+        @extend_schema(request=shape, responses=shape, parameters=CONDITIONS)
         def put(self, request: Request, bucket: str) -> Response:
             """Replace this part of the configuration."""
             given = self.body(shape)
             client = self.client(headers=headers(given))
             found = self.authorize(put_action, bucket, client=client, tags=given.get("tags"))
             with buckets.changing(found) as current:
-                _check_conditions(request, storage.read(current))
+                check_conditions(request, storage.read(current))
                 check(found, client, current, given)
                 storage.write(found, current, given)
-                return _response(storage.read(control.get(bucket)))
+                return response_with_etag(storage.read(control.get(bucket)))
 
         if storage.remove is not None:
 
-            @extend_schema(responses={204: None}, parameters=_CONDITIONS)
+            @extend_schema(responses={204: None}, parameters=CONDITIONS)
             def delete(self, request: Request, bucket: str) -> Response:
                 """Remove this part of the configuration."""
                 assert storage.remove is not None
                 found = self.authorize(delete_action or put_action, bucket)
                 with buckets.changing(found) as current:
-                    _check_conditions(request, storage.read(current))
+                    check_conditions(request, storage.read(current))
                     storage.remove(found)
                 return Response(status=204)
 
@@ -112,13 +112,13 @@ def _etag(shown: Json) -> str:
     return hashlib.sha256(json.dumps(shown, sort_keys=True).encode()).hexdigest()[:32]
 
 
-def _response(shown: Json | None) -> Response:
+def response_with_etag(shown: Json | None) -> Response:
     if shown is None:
         raise NoSuchConfiguration()
     return Response(shown, headers={"ETag": f'"{_etag(shown)}"'})
 
 
-def _check_conditions(request: Request, current: Json | None) -> None:
+def check_conditions(request: Request, current: Json | None) -> None:
     for header, must_match in (("If-Match", True), ("If-None-Match", False)):
         if header in request.headers:
             matches = current is not None and names(request.headers[header], _etag(current))

@@ -13,12 +13,27 @@ from buckets.configuration.document import Document, is_xml_text
 from buckets.configuration.tags import tag_dict
 from core.errors import InvalidArgument, InvalidRequest
 from core.names import is_bucket_name
+from tenants.delegation import Delegation
 
 PENDING, COMPLETED, FAILED, REPLICA = "PENDING", "COMPLETED", "FAILED", "REPLICA"
 MAX_RULES = 1000
 MAX_DESTINATIONS = 20
 REMOTE_NAME = r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
 
+# The only threshold that S3 accepts for replication time and its metrics.
+THRESHOLD_MINUTES = 15
+
+# Earlier releases fail on a rule with fields that they do not know, so these are stored beside it.
+_OPTIONS = (
+    "replica_modifications",
+    "owner_override",
+    "account",
+    "metrics",
+    "metrics_minutes",
+    "replication_time",
+    "replication_time_minutes",
+    "xml_elements",
+)
 _KEY_ID = re.compile(r"[!-~]{1,2048}")
 _ARN = re.compile(rf"arn:(?:aws:s3:|objstore:s3:({REMOTE_NAME}))::(.+)")
 
@@ -48,6 +63,18 @@ class ReplicationRule:
     existing_objects: bool = False
     # S3 returns a rule in the form it was given: with <Filter>, or with the older bare <Prefix>.
     has_filter_element: bool = True
+    # Whether changes of a replica's tags, ACL and lock are sent. They are unless this is False.
+    replica_modifications: bool | None = None
+    # Replicas get no ACL, so that only the destination's tenant has access.
+    owner_override: bool = False
+    account: str | None = None  # of the destination's tenant
+    # These four are only stored: lag is always measured, and every change is sent at once.
+    metrics: bool | None = None
+    metrics_minutes: int | None = None
+    replication_time: bool | None = None
+    replication_time_minutes: int | None = None
+    # The optional XML elements that the rule was written with; None if it did not come as XML.
+    xml_elements: list[str] | None = None
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "id", self.id or uuid4().hex)
@@ -62,16 +89,28 @@ class ReplicationRule:
             raise InvalidArgument("A priority is between 0 and 2147483647.")
         if self.tags and (self.delete_markers or self.version_deletes):
             raise InvalidRequest("A rule that filters by tags cannot replicate deletes.")
+        if self.account is not None and not re.fullmatch("[0-9]{12}", self.account):
+            raise InvalidArgument("The destination's account id has 12 digits.")
+        for switch, minutes in (
+            (self.metrics, self.metrics_minutes),
+            (self.replication_time, self.replication_time_minutes),
+        ):
+            if minutes is not None and (switch is None or minutes != THRESHOLD_MINUTES):
+                raise InvalidArgument(
+                    f"A threshold is {THRESHOLD_MINUTES} minutes, and comes with its status."
+                )
 
 
 @dataclass(frozen=True)
 class ReplicationConfiguration(Document):
-    """Save it with `replication.links.configure`, which checks the destinations."""
+    """Save it with `replication.rules.put`, which checks the destinations and sets `run_as`."""
 
     KIND = "replication"
 
     rules: Sequence[ReplicationRule]
     role: str = ""
+    # None for the rules of an earlier release, which run as the bucket's tenant.
+    run_as: Delegation | None = None
 
     def __post_init__(self) -> None:
         _check_text("The role", self.role, 2048)
@@ -131,12 +170,19 @@ class ReplicationConfiguration(Document):
         return [(r.prefix or "", r.tags, r.delete_markers, r.existing_objects) for r in rules]
 
     def dumps(self) -> str:
-        return json.dumps(asdict(self))
+        stored = asdict(self)
+        stored["rule_options"] = {
+            rule["id"]: {name: value for name in _OPTIONS if (value := rule.pop(name)) is not None}
+            for rule in stored["rules"]
+        }
+        return json.dumps(stored)
 
     @classmethod
     def loads(cls, text: str, bucket: str = "") -> Self:
         stored = json.loads(text)
-        return cls([ReplicationRule(**rule) for rule in stored["rules"]], stored["role"])
+        options, run_as = stored.get("rule_options", {}), stored.get("run_as")
+        rules = [ReplicationRule(**rule, **options.get(rule["id"], {})) for rule in stored["rules"]]
+        return cls(rules, stored["role"], None if run_as is None else Delegation(**run_as))
 
 
 def _check_text(what: str, text: str, length: int) -> None:

@@ -105,6 +105,11 @@ class ReplicationForm(PartForm):
         required=False,
         help_text='Example: [{"destination": "arn:objstore:s3:REMOTE::BUCKET"}]. Empty for none.',
     )
+    role = forms.CharField(required=False, help_text="The ARN of the role that the rules run as.")
+
+    def body(self) -> dict[str, Any]:
+        given = super().body()
+        return given if given.get("rules") else {"etag": given.get("etag")}
 
 
 class EncryptionForm(PartForm):

@@ -18,7 +18,7 @@ from core.version import VERSION
 from kms import control
 from kms.models import KmsKey
 from objstore_django import statements
-from objstore_site.hosts import redundancy
+from objstore_site.hosts import redundancy, sharing
 from objstore_site.hosts.findings import Finding
 from objstore_site.processes import safety
 from storage_nodes.cluster.registration import cluster_key
@@ -191,4 +191,5 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "nodes": (_nodes, _COPY_KEYS),
     "redundancy": (redundancy.check, "Run `objstore cluster status`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
+    "sharing": (sharing.check, "Run `objstore remote list` and `objstore events list`."),
 }

@@ -32,6 +32,7 @@ from replication.errors import Refused, reason_of
 from replication.importing.versions import Copy, RemoteVersion
 from replication.inventory import Entry, Report
 from replication.models import SIZE_CLASSES, Import, ImportItem
+from replication.principal import Principal
 from replication.pump import LARGE_BEGUN, POLL_S, Pump
 from replication.remote_client import CLIENT_ERRORS, RemoteClient
 
@@ -94,7 +95,10 @@ class _Result:
 class Copier:
     """Works through the items of a run. A failing one holds back only the later ones of its key."""
 
-    def __init__(self, run: Import, client: RemoteClient, report: Report) -> None:
+    def __init__(
+        self, run: Import, client: RemoteClient, principal: Principal, report: Report
+    ) -> None:
+        self._principal = principal
         self._run, self._client, self._report = run, client, report
         self._pump: Pump[int] = Pump(_SLOTS)
         self._results: deque[_Result] = deque()
@@ -199,7 +203,7 @@ class Copier:
 
     async def _copy(self, store: Store, bucket: BucketView, item: ImportItem) -> None:
         result = _Result(item, bucket, msgspec.convert(item.version, RemoteVersion))
-        copy = Copy(store, self._client, bucket, result.version)
+        copy = Copy(store, self._client, self._principal, bucket, result.version)
         try:
             result.is_done = await copy.step(item.known_tags)
         except Exception as error:

@@ -15,12 +15,13 @@ from buckets.models import Bucket
 from buckets.values import BucketView
 from core import clock
 from core.config import config
-from core.errors import InvalidRequest, StoreError
+from core.errors import AccountProblem, InvalidRequest, StoreError
 from core.names import check_bucket_name
 from jobs.catalogue import IMPORT
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects import blocking
+from objects.access.authorization import check_standing
 from replication import inventory, remotes
 from replication.errors import Refused, reason_of
 from replication.importing import copying, settings, versions
@@ -28,8 +29,10 @@ from replication.importing.copying import Copier, is_temporary, source_answers
 from replication.importing.versions import RemoteVersion
 from replication.inventory import Entry, Report
 from replication.models import Import
+from replication.principal import Principal
 from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient
 from tenants import accounts, audit
+from tenants.iam import delegating
 
 KEYS_PER_STEP = 200
 _MAX_BUCKET_PAGES = 1000
@@ -48,6 +51,8 @@ def start(
         if remote.tenant and not tenant
         else accounts.find_tenant(tenant or config().cluster.tenant)
     )
+    if owner.suspended:
+        raise AccountProblem(f"The tenant {owner.name} is suspended.")
     names = sorted({check_bucket_name(name) for name in buckets})
     try:
         with closing(RemoteClient(remote)) as client:
@@ -85,7 +90,8 @@ class Importer:
     def __init__(self, run: Import, client: RemoteClient) -> None:
         self._run, self._client = run, client
         self._report = Report(**run.report)
-        self._copier = Copier(run, client, self._report)
+        self._principal = Principal(delegating.of_root(run.tenant_id))
+        self._copier = Copier(run, client, self._principal, self._report)
         # The phase is `compare` only in a position that an earlier release saved.
         number, phase, after = run.position or (0, "copy", "")
         is_compared = phase == "compare"
@@ -101,6 +107,7 @@ class Importer:
         run, copier = self._run, self._copier
         try:
             while not run.finished:
+                self._principal.refresh()
                 wants_more = copier.start()
                 has_advanced = clock.monotonic() >= self._retry_at and (
                     (wants_more and self._list()) or self._compare()
@@ -161,8 +168,11 @@ class Importer:
 
     def _pass(self, name: str, phase: str, after: str) -> Iterator[tuple[BucketView, _Keys]]:
         versioning = settings.read(self._client, "get_bucket_versioning", name).get("Status")
+        if (caller := self._principal.caller) is not None:
+            check_standing(caller)
         bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)
         if versioning and not bucket.versioning:
+            settings.require(bucket, "s3:PutBucketVersioning")
             control.set_versioning(bucket.id, versioning, actor=_ACTOR)
         if phase == "copy":
             settings.prepare(self._client, bucket, _ACTOR)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -22,6 +22,10 @@ from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core.errors import StoreError
 from objects.models import Version
+from replication import permissions
+from replication.errors import reason_of
+from replication.permissions import INTERNAL, Permission
+from tenants.iam import delegating
 
 Json = dict[str, Any]
 
@@ -33,17 +37,39 @@ _LEFT_BEHIND = {
 }
 
 
+_ACTIONS = {
+    "public access block": "s3:PutBucketPublicAccessBlock",
+    "policy": "s3:PutBucketPolicy",
+    "encryption": "s3:PutEncryptionConfiguration",
+    "object lock": "s3:PutBucketObjectLockConfiguration",
+    "tags": "s3:PutBucketTagging",
+    "CORS": "s3:PutBucketCORS",
+    "lifecycle": "s3:PutLifecycleConfiguration",
+}
+
+
+def require(bucket: BucketView, action: str, tags: Mapping[str, str] | None = None) -> None:
+    """Raise `AccessDenied` unless the tenant may change this setting.
+
+    The policy is the one in `bucket`, so an imported policy does not stop the settings after it.
+    """
+    root = delegating.load(delegating.of_root(bucket.tenant_id))
+    permissions.require_of(root, INTERNAL, bucket, None, [Permission(action, tags=tags or {})])
+
+
 def prepare(client: Any, bucket: BucketView, actor: str) -> None:
     """Set what the objects need before they arrive. `carry` reports what fails here."""
     with suppress(StoreError, ClientError):
         answer = read(client, "get_object_lock_configuration", bucket.name)
         is_enabled = answer.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled")
         if is_enabled and not bucket.object_lock:
+            require(bucket, _ACTIONS["object lock"])
             control.set_object_lock(bucket.id, None, actor=actor)
     with suppress(StoreError, ClientError):
         answer = read(client, "get_bucket_encryption", bucket.name)
         default = _encryption(answer) if answer else None
         if default and default.KIND not in bucket.documents:
+            require(bucket, _ACTIONS["encryption"])
             control.configure(bucket.id, default, actor=actor)
 
 
@@ -60,6 +86,8 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                 if (document := convert(answer, bucket.name)) is None:
                     continue
                 if document.KIND not in bucket.documents:
+                    tags = document.tags if isinstance(document, BucketTags) else None
+                    require(bucket, _ACTIONS[name], tags)
                     is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
                     if is_public and "public access block" in left_out:
                         left_out[name] = "It is public, and the public access block was left out."
@@ -72,7 +100,7 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                 elif bucket.documents[document.KIND] != document.dumps():
                     left_out[name] = "The bucket here has a different one, which was kept."
         except (StoreError, ClientError) as error:
-            left_out[name] = str(error)
+            left_out[name] = reason_of(error)
     yield from left_out.items()
     for name, operation in (*_LEFT_BEHIND.items(), ("ACL", "get_bucket_acl")):
         try:

@@ -6,7 +6,7 @@ import hashlib
 import re
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import groupby, islice
 from typing import Any
@@ -14,20 +14,20 @@ from uuid import UUID
 
 from buckets.values import BucketView
 from core.db.pools import MISC
-from core.errors import IncompleteBody, NoSuchBucket
+from core.errors import IncompleteBody
 from core.io.streams import EMPTY
-from objects.access.authorization import look_up
-from objects.metadata.found import Found
 from objects.services.versions import tagging
 from objects.store import Store
 from objects.values.validation import STORED_HEADERS
-from replication import inventory, receive
+from replication import inventory, permissions, receive
+from replication.destination_access import Writer
 from replication.errors import Refused
 from replication.manifest import Encryption, Manifest, ObjectLock, Piece
+from replication.permissions import INTERNAL, Permission, unless_denied
+from replication.principal import Principal
 from replication.pump import piece_bytes, size_class
 from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient, error_code
 from replication.staging import Staging
-from tenants.principal import SYSTEM
 
 _META = "x-amz-meta-"
 _IS_HERE = "SELECT true FROM version WHERE id = %s"
@@ -112,8 +112,14 @@ class Copy:
     """Copies one version of the source into a bucket of the same name."""
 
     def __init__(
-        self, store: Store, client: RemoteClient, bucket: BucketView, version: RemoteVersion
+        self,
+        store: Store,
+        client: RemoteClient,
+        principal: Principal,
+        bucket: BucketView,
+        version: RemoteVersion,
     ) -> None:
+        self._principal = principal
         self._store, self._client, self._bucket, self._version = store, client, bucket, version
         self._where = {"Bucket": bucket.name, "Key": version.key}
         if version.version_id:
@@ -125,24 +131,24 @@ class Copy:
         If it is here already, with `known_tags`, only changed tags are copied.
         """
         store, version, manifest = self._store, self._version, self._manifest()
-        found = await self._find()
+        writer = await self._writer()
         if version.is_marker:
-            await receive.commit(store, found, version.key, manifest, EMPTY, status=None)
+            await receive.commit(store, writer, version.key, manifest, EMPTY)
             return True
         manifest.tags = await _tags(self._client, self._where)
         if known_tags is None:
             # A worker may have been killed between the last piece and its record.
             if size_class(version.size) == "large" and await self._is_here(manifest):
                 return True
-            return await self._download(found, manifest)
+            return await self._download(writer, manifest)
         if known_tags != manifest.tags:
-            await _retag(store, self._bucket, version.key, manifest)
+            await self._retag(manifest)
         return True
 
     async def abandon(self) -> None:
         """Drop the pieces that have arrived."""
         if size_class(self._version.size) == "large":
-            await (await self._staging(await self._find(), self._manifest())).discard()
+            await (await self._staging(await self._writer(), self._manifest())).discard()
 
     def _manifest(self) -> Manifest:
         version = self._version
@@ -158,26 +164,37 @@ class Copy:
             etag=re.sub(r"[^-A-Za-z0-9]", "", version.etag)[:128],
         )
 
-    async def _find(self) -> Found:
-        found = await look_up(self._store, SYSTEM.key_id, self._bucket.name)
-        if found.bucket is None or found.bucket.id != self._bucket.id:
-            raise NoSuchBucket(bucket_name=self._bucket.name)
-        return found
+    async def _writer(self) -> Writer:
+        found = await self._principal.look_up(self._store, self._bucket)
+        return Writer(found, INTERNAL, is_import=True)
+
+    async def _retag(self, manifest: Manifest) -> None:
+        store, key, tags = self._store, self._version.key, manifest.tags
+        wanted = [
+            Permission("s3:PutObjectVersionTagging"),
+            *unless_denied("s3:PutObjectTagging", "s3:ReplicateTags"),
+        ]
+        for wire_id in (manifest.identity.hex, "null"):
+            found = await self._principal.look_up(store, self._bucket, key, wire_id)
+            if (old := found.version) is not None and old.id == manifest.identity:
+                needed = [replace(one, tags=tags, version=old) for one in wanted]
+                permissions.require(found, INTERNAL, key, needed)
+                await tagging.put(store, found, key, tags)
 
     async def _is_here(self, manifest: Manifest) -> bool:
         return bool(await self._store.lanes.fetch(MISC, _IS_HERE, (manifest.identity,)))
 
-    async def _staging(self, found: Found, manifest: Manifest) -> Staging:
+    async def _staging(self, writer: Writer, manifest: Manifest) -> Staging:
         manifest.piece = Piece(size=piece_bytes(manifest.size))
-        staging = Staging(self._store, found, self._version.key, manifest)
+        staging = Staging(self._store, writer, self._version.key, manifest)
         await staging.load()
         return staging
 
-    async def _download(self, found: Found, manifest: Manifest) -> bool:
+    async def _download(self, writer: Writer, manifest: Manifest) -> bool:
         version, staging, part = self._version, None, range(manifest.size)
         asked = self._where | {"IfMatch": f'"{version.etag}"'}
         if size_class(version.size) == "large":
-            staging, size = await self._staging(found, manifest), piece_bytes(version.size)
+            staging, size = await self._staging(writer, manifest), piece_bytes(version.size)
             # If only the commit is missing, the last piece is fetched again for its headers.
             part = part[min(staging.received, version.size - 1) // size * size :][:size]
             manifest.piece = Piece(size=size, offset=part.start)
@@ -192,12 +209,10 @@ class Copy:
                 if response.get("ETag", version.etag).removeprefix("W/").strip('"') != version.etag:
                     raise Refused("The object was replaced at the source while it was copied.")
                 content = _Download(self._client, stream, len(part))
-                return (await staging.add(manifest, content, status=None, md5=md5)).is_complete
+                return (await staging.add(manifest, content, md5=md5)).is_complete
             manifest.piece = None  # a source may ignore the range
             content = _Download(self._client, stream, version.size)
-            await receive.commit(
-                self._store, found, version.key, manifest, content, status=None, md5=md5
-            )
+            await receive.commit(self._store, writer, version.key, manifest, content, md5=md5)
         return True
 
 
@@ -221,13 +236,6 @@ def _lock(response: dict[str, Any]) -> ObjectLock | None:
     if mode and until:
         return ObjectLock(lock_mode=mode, lock_until=until, lock_hold=is_held)
     return ObjectLock(lock_hold=True) if is_held else None
-
-
-async def _retag(store: Store, bucket: BucketView, key: str, manifest: Manifest) -> None:
-    for wire_id in (manifest.identity.hex, "null"):
-        found = await look_up(store, SYSTEM.key_id, bucket.name, key, wire_id)
-        if found.version is not None and found.version.id == manifest.identity:
-            await tagging.put(store, found, key, manifest.tags)
 
 
 async def _tags(client: RemoteClient, where: dict[str, str]) -> dict[str, str]:

@@ -116,6 +116,14 @@ BEGIN
 END
 $$;
 
+-- The links to which the rule that matches a replica does not send its changes.
+CREATE OR REPLACE FUNCTION links_without_modifications(v version) RETURNS SETOF uuid LANGUAGE sql STABLE AS $$
+    SELECT m.link_id FROM wanted_links(v, v.tags) m, bucket_document d
+    WHERE v.replication = 'REPLICA' AND d.bucket_id = v.bucket_id AND d.kind = 'replication'
+      AND CASE WHEN d.kind = 'replication'
+               THEN d.body::jsonb -> 'rule_options' -> (m.rule ->> 'id') ->> 'replica_modifications' = 'false' END
+$$;
+
 -- The trigger of changed tags, ACL or lock. They go wherever the version went, whatever the rules say by now.
 CREATE OR REPLACE FUNCTION replicate_amend() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
@@ -133,7 +141,9 @@ BEGIN
             WHERE s.version_id = NEW.id AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0)
             -- It may have been sent before the rules were removed and set again. An amend creates nothing.
             UNION SELECT link_id FROM wanted_links(OLD, OLD.tags) WHERE is_tracked
-            UNION SELECT link_id FROM wanted_links(NEW, NEW.tags) WHERE is_tracked) links;
+            UNION SELECT link_id FROM wanted_links(NEW, NEW.tags) WHERE is_tracked) links
+        WHERE NEW.replication IS DISTINCT FROM 'REPLICA' OR link_id NOT IN (
+            SELECT links_without_modifications(OLD) UNION SELECT links_without_modifications(NEW));
     END IF;
     RETURN NULL;
 END

@@ -235,8 +235,9 @@ BEGIN
 END
 $$;
 
--- One row of commit_versions. `body`: the version's columns, identity, force, lock, action (put, amend or
--- delete), and either extents, or the upload_id and part_ids of staged pieces. Repeating it changes nothing.
+-- One row of commit_versions. `body`: the version's columns, identity, force, lock, authorized_state, action
+-- (put, amend or delete), and either extents, or the upload_id and part_ids of staged pieces. Repeating it changes
+-- nothing.
 CREATE OR REPLACE FUNCTION commit_replica(body jsonb, versioning text, moment timestamptz)
 RETURNS commit_outcome LANGUAGE plpgsql AS $$
 DECLARE
@@ -263,6 +264,12 @@ BEGIN
     PERFORM reach_standby();
     IF old.id IS NOT NULL THEN
         IF made.amended_at > coalesce(old.amended_at, '-infinity') THEN
+            -- The rights that an amendment needs depend on what it replaces. Earlier releases do not say.
+            IF body -> 'authorized_state' <> jsonb_build_array(old.tags, old.acl)
+               AND (made.tags, made.acl) IS DISTINCT FROM (old.tags, old.acl) THEN
+                result.outcome := 'precondition';
+                RETURN result;
+            END IF;
             PERFORM revise_version(old, jsonb_build_object(
                 'tags', made.tags, 'acl', made.acl, 'amended_at', made.amended_at));
         END IF;

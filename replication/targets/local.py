@@ -5,43 +5,57 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from buckets.values import BucketView
+from core.errors import NoSuchBucket
+from core.io import bridge
 from core.io.streams import Body
 from core.request_context import RequestContext, acting_as
-from objects.access.authorization import look_up
-from objects.metadata.found import Found
 from objects.store import Store
-from replication import inventory
+from replication import inventory, permissions, receive
 from replication.backlog import ORIGIN
+from replication.changes import Change
+from replication.destination_access import OWNER_OVERRIDE, Writer
 from replication.errors import Down
 from replication.manifest import Manifest, Progress
-from replication.receive import receive
+from replication.permissions import INTERNAL, unless_denied
+from replication.principal import Principal
 from replication.staging import receive_piece
 from replication.targets.base import IdentityTarget
-from tenants.principal import SYSTEM
 
 
 class LocalTarget(IdentityTarget):
-    def __init__(self, store: Store, bucket: BucketView) -> None:
+    """It is written to as the rules' principal."""
+
+    def __init__(self, store: Store, bucket: BucketView, principal: Principal) -> None:
         super().__init__()
         self._store = store
         self._bucket = bucket
+        self._principal = principal
+
+    async def apply(self, change: Change) -> bool:
+        version, rule = change.version, change.rule
+        if version and (version.owner_id or (rule and rule.owner_override)):
+            found = (await self._writer()).found
+            permissions.require(found, INTERNAL, version.key, [OWNER_OVERRIDE])
+        return await super().apply(change)
 
     async def send(self, key: str, manifest: Manifest, content: Body) -> None:
         with acting_as(RequestContext("ReplicateObject", origin=ORIGIN)):
-            await receive(self._store, await self._find(), key, manifest, content)
+            await receive.commit(self._store, await self._writer(), key, manifest, content)
 
     async def send_piece(self, key: str, manifest: Manifest, content: Body) -> Progress:
         with acting_as(RequestContext("ReplicateObject", origin=ORIGIN)):
-            return await receive_piece(self._store, await self._find(), key, manifest, content)
+            return await receive_piece(self._store, await self._writer(), key, manifest, content)
 
     def entries(self, after: str) -> Iterator[inventory.Entry]:
+        found = bridge.run(self._writer()).found
+        permissions.require(found, INTERNAL, None, unless_denied("s3:ListBucketVersions"))
         return inventory.entries(self._bucket.id, after)
 
     async def close(self) -> None:
         """The store belongs to the process."""
 
-    async def _find(self) -> Found:
-        found = await look_up(self._store, SYSTEM.key_id, self._bucket.name)
-        if found.bucket is None or found.bucket.id != self._bucket.id:
-            raise Down("The destination bucket was deleted.")
-        return found
+    async def _writer(self) -> Writer:
+        try:
+            return Writer(await self._principal.look_up(self._store, self._bucket), INTERNAL)
+        except NoSuchBucket:
+            raise Down("The destination bucket was deleted.") from None

@@ -55,6 +55,7 @@ class EventTargetSerializer(Shape):
     lag_s = serializers.FloatField()
     last_error = Text(allow_blank=True)
     secret = Text(required=False, allow_null=True, help_text="Only when the target is saved.")
+    warning = Text(required=False, help_text="When a target for all tenants is saved.")
 
     def to_representation(self, instance: EventTarget) -> Json:
         return delivery.status(instance)
@@ -99,7 +100,9 @@ def _save(name: str, given: Json, actor: str, *, update: bool) -> Json:
     target, secret = targets.add(
         name, kind, Destination(**given), tenant=tenant, update=update, actor=actor
     )
-    return delivery.status(target) | {"secret": secret or None}
+    saved = delivery.status(target) | {"secret": secret or None}
+    warning = targets.sharing_warning(target)
+    return saved | {"warning": warning} if warning else saved
 
 
 @route("event-targets")

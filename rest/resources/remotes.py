@@ -31,6 +31,9 @@ class RemoteChangeSerializer(Shape):
 class RemoteSerializer(RemoteChangeSerializer):
     name = serializers.CharField(max_length=64)
     is_objstore = serializers.BooleanField(read_only=True)
+    warning = serializers.CharField(
+        read_only=True, required=False, help_text="When a remote for all tenants is saved."
+    )
 
     def to_representation(self, instance: Remote) -> Json:
         return remotes.describe(instance)
@@ -56,6 +59,11 @@ class ImportSerializer(NewImportSerializer):
         return importing.describe(instance)
 
 
+def _saved(remote: Remote) -> Json:
+    warning = remotes.sharing_warning(remote)
+    return remotes.describe(remote) | ({"warning": warning} if warning else {})
+
+
 @route("remotes")
 class RemoteListView(ApiView):
     @extend_schema(parameters=[PageQuery], responses=page_of(RemoteSerializer))
@@ -67,7 +75,7 @@ class RemoteListView(ApiView):
     def post(self, request: Request) -> Response:
         """Register a remote, after testing the connection."""
         remote = remotes.add(**self.body(RemoteSerializer), actor=self.identity.actor)
-        return Response(remotes.describe(remote), status=201)
+        return Response(_saved(remote), status=201)
 
 
 @route("remotes/<str:name>")
@@ -82,7 +90,7 @@ class RemoteView(ApiView):
         """Change a remote. New connection settings are tested first."""
         given = self.body(RemoteChangeSerializer)
         return Response(
-            remotes.describe(remotes.change(remotes.find(name), **given, actor=self.identity.actor))
+            _saved(remotes.change(remotes.find(name), **given, actor=self.identity.actor))
         )
 
     @extend_schema(responses={204: None})

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from django.db.models import QuerySet
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.configuration.replication import MAX_RULES, ReplicationConfiguration, ReplicationRule
-from buckets.values import BucketView
-from replication import links
+from replication import links, rules
 from replication.models import Link
-from rest.configuration import Json, Storage, part
+from rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView
+from rest.views import ApiView, DataView, call
 
 
 class ReplicationRuleSerializer(Shape):
@@ -35,11 +33,25 @@ class ReplicationRuleSerializer(Shape):
     delete_markers = serializers.BooleanField(default=False)
     version_deletes = serializers.BooleanField(default=False)
     existing_objects = serializers.BooleanField(default=False)
+    replica_modifications = serializers.BooleanField(
+        default=None, allow_null=True, help_text="False keeps changes of replicas here."
+    )
+    owner_override = serializers.BooleanField(default=False, help_text="Replicas get no ACL.")
+    account = serializers.CharField(required=False, allow_null=True)
+    metrics = serializers.BooleanField(default=None, allow_null=True)
+    metrics_minutes = serializers.IntegerField(required=False, allow_null=True)
+    replication_time = serializers.BooleanField(default=None, allow_null=True)
+    replication_time_minutes = serializers.IntegerField(required=False, allow_null=True)
 
 
 class ReplicationSerializer(Shape):
     rules = serializers.ListField(
         child=ReplicationRuleSerializer(), min_length=1, max_length=MAX_RULES
+    )
+    role = Text(
+        default="",
+        allow_blank=True,
+        help_text="The ARN of the role that the rules run as. Default: whoever saves them.",
     )
 
 
@@ -51,10 +63,11 @@ class LinkSerializer(Shape):
     pending_bytes = serializers.IntegerField()
     failed_objects = serializers.IntegerField()
     last_error = Text(allow_blank=True)
+    runs_as = Text(help_text="The ARN of the rules' principal, `anonymous` or `deleted`.")
     report = serializers.JSONField(allow_null=True, help_text="Of the last comparison.")
 
     def to_representation(self, instance: Link) -> Json:
-        return links.status(instance) | {"report": instance.report}
+        return links.describe(instance) | {"report": links.report(instance)}
 
 
 class FailedTransferSerializer(Shape):
@@ -73,36 +86,37 @@ class ComparisonSerializer(Shape):
     jobs = serializers.ListField(child=serializers.UUIDField(), read_only=True)
 
 
-def _parse(given: Json) -> ReplicationConfiguration:
-    return ReplicationConfiguration([ReplicationRule(**rule) for rule in given["rules"]])
+def _shown(stored: ReplicationConfiguration | None) -> Json | None:
+    return None if stored is None else ReplicationSerializer(stored).data
 
 
-def _read(bucket: BucketView) -> Json | None:
-    rules = bucket.configuration.get(ReplicationConfiguration)
-    return None if rules is None else ReplicationSerializer(rules).data
+def _precondition(request: Request) -> rules.Precondition:
+    return lambda current: check_conditions(request, _shown(current))
 
 
-part(
-    "replication",
-    ReplicationSerializer,
-    Storage(
-        _read,
-        lambda found, _, given: links.configure(found, _parse(given)),
-        lambda found: links.configure(found, None),
-    ),
-    "s3:GetReplicationConfiguration",
-    "s3:PutReplicationConfiguration",
-    check=lambda found, client, _, given: links.check(found, client, _parse(given)),
-)
+@route("buckets/<str:bucket>/replication")
+class BucketReplicationView(DataView):
+    @extend_schema(responses=ReplicationSerializer)
+    def get(self, request: Request, bucket: str) -> Response:
+        """Read the replication rules, with their ETag."""
+        return response_with_etag(_shown(call(rules.get, self.requester, bucket)))
 
+    @extend_schema(
+        request=ReplicationSerializer, responses=ReplicationSerializer, parameters=CONDITIONS
+    )
+    def put(self, request: Request, bucket: str) -> Response:
+        """Replace the replication rules."""
+        given = self.body(ReplicationSerializer)
+        listed = [ReplicationRule(**rule) for rule in given["rules"]]
+        wanted = ReplicationConfiguration(listed, given["role"])
+        call(rules.put, self.requester, bucket, wanted, _precondition(request))
+        return response_with_etag(_shown(wanted))
 
-def _links(
-    view: DataView, bucket: str, action: str = "s3:GetReplicationConfiguration"
-) -> QuerySet[Link]:
-    view.authorize(action, bucket)
-    found = view.authorize("s3:ListBucketVersions", bucket)  # reports and failures name keys
-    assert found.bucket is not None
-    return links.all_links().filter(bucket_id=found.bucket.id)
+    @extend_schema(responses={204: None}, parameters=CONDITIONS)
+    def delete(self, request: Request, bucket: str) -> Response:
+        """Remove the replication rules and their backlog."""
+        call(rules.delete, self.requester, bucket, _precondition(request))
+        return Response(status=204)
 
 
 @route("replication-links")
@@ -118,7 +132,9 @@ class ReplicationStatusView(DataView):
     @extend_schema(parameters=[PageQuery], responses=page_of(LinkSerializer))
     def get(self, request: Request, bucket: str) -> Response:
         """The lag and the last comparison of each destination."""
-        return paginate(_links(self, bucket), LinkSerializer, self.query(PageQuery))
+        return paginate(
+            call(links.of_bucket, self.requester, bucket), LinkSerializer, self.query(PageQuery)
+        )
 
 
 @route("buckets/<str:bucket>/replication/failures")
@@ -126,7 +142,7 @@ class ReplicationFailureListView(DataView):
     @extend_schema(parameters=[PageQuery], responses=page_of(FailedTransferSerializer))
     def get(self, request: Request, bucket: str) -> Response:
         """The changes that a destination has refused or not answered. They are retried."""
-        failing = links.failures(_links(self, bucket))
+        failing = links.failures(call(links.of_bucket, self.requester, bucket))
         return paginate(failing, FailedTransferSerializer, self.query(PageQuery))
 
 
@@ -135,7 +151,6 @@ class ReplicationVerifyView(DataView):
     @extend_schema(request=ComparisonSerializer, responses={202: ComparisonSerializer})
     def post(self, request: Request, bucket: str) -> Response:
         """Compare the bucket with each destination. The reports appear in its status."""
-        found = _links(self, bucket, "s3:PutReplicationConfiguration")
         given = self.body(ComparisonSerializer)
-        jobs = [links.verify(link, **given, actor=self.identity.actor).id for link in found]
+        jobs = [job.id for job in call(links.verify_bucket, self.requester, bucket, **given)]
         return Response({**given, "jobs": jobs}, status=202)

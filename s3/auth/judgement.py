@@ -33,6 +33,7 @@ _CONDITIONAL = frozenset(
         "UploadPart",
         "UploadPartCopy",
         "CompleteMultipartUpload",
+        "ReplicateObject",
     ]
 )
 _OWNER = "x-amz-expected-bucket-owner"

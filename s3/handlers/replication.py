@@ -2,40 +2,36 @@
 
 import msgspec
 
-from buckets.configuration.replication import ReplicationConfiguration
-from core import request_context
 from core.errors import ReplicationConfigurationNotFoundError
-from objects.access import authorization
+from objects.access.requester import Requester
 from objects.store import Store
-from objects.values.lock_state import Lock
-from replication import framing, inventory, links
-from replication.backlog import ORIGIN
+from objects.values.client import ClientInfo
+from replication import framing, protocol, rules
 from replication.manifest import DIGEST_HEADER, PROTOCOL, VERSIONS, VERSIONS_HEADER
-from replication.receive import receive
-from replication.staging import receive_piece
 from s3.request.bodies import parsed, read_document
 from s3.request.paging import number
 from s3.request.subject import bucket_of, key_of
 from s3.shapes.replication import parse_replication, replication_result
 from s3.wire import Call, Reply, header, xml_reply
 
+_COMMON_HEADERS = ("referer", "user-agent")
+
 
 async def get_rules(call: Call, store: Store) -> Reply:
-    rules = bucket_of(call).configuration.get(ReplicationConfiguration)
-    if rules is None:
+    stored = await rules.get(store, _requester(call), bucket_of(call).name)
+    if stored is None:
         raise ReplicationConfigurationNotFoundError(bucket_name=call.bucket)
-    return xml_reply(replication_result(rules))
+    return xml_reply(replication_result(stored))
 
 
 async def put_rules(call: Call, store: Store) -> Reply:
-    rules = await parsed(parse_replication, await read_document(call))
-    await store.control(links.check, call.found, call, rules)
-    await store.control(links.configure, call.found, rules)
+    given = await parsed(parse_replication, await read_document(call))
+    await rules.put(store, _requester(call), bucket_of(call).name, given)
     return Reply(200)
 
 
 async def delete_rules(call: Call, store: Store) -> Reply:
-    await store.control(links.configure, call.found, None)
+    await rules.delete(store, _requester(call), bucket_of(call).name)
     return Reply(204, body=None)
 
 
@@ -53,25 +49,30 @@ async def get_protocol(call: Call, store: Store) -> Reply:
 
 async def put_replica(call: Call, store: Store) -> Reply:
     manifest, content = await framing.decode(call.body, call.headers.get(DIGEST_HEADER, ""))
-    if manifest.action == "delete" or manifest.is_marker:
-        authorization.require(call.found, call, "s3:ReplicateDelete", call.key)
-    if (sent := manifest.lock) is not None:
-        lock = Lock.from_columns(msgspec.structs.asdict(sent))
-        authorization.require_for_lock(call.found, call, key_of(call), lock)
-    if context := request_context.current.get():
-        context.origin = ORIGIN
-    if manifest.piece is not None:
-        progress = await receive_piece(store, call.found, key_of(call), manifest, content)
-        return Reply(200, [(b"content-type", b"application/json")], msgspec.json.encode(progress))
-    await receive(store, call.found, key_of(call), manifest, content)
-    return Reply(200)
+    who, bucket = _requester(call), bucket_of(call).name
+    progress = await protocol.apply(store, who, bucket, key_of(call), manifest, content)
+    return Reply(200) if progress is None else _json_reply(progress)
 
 
 async def list_replicas(call: Call, store: Store) -> Reply:
-    call.query.pop("prefix", None)  # it has no effect here, so it must satisfy no condition
-    authorization.require(call.found, call, "s3:ListBucketVersions")
-    authorization.require(call.found, call, "s3:ReplicateObject", "*")
     rank = -number("marker", call.query.get("marker", "0"), least=0, most=2**63 - 1)
     key = call.query.get("key-marker", "").partition("\0")[0]
-    rows = await store.ask(inventory.page, bucket_of(call).id, key, rank)
-    return Reply(200, [(b"content-type", b"application/json")], msgspec.json.encode(rows))
+    who, bucket = _requester(call), bucket_of(call).name
+    return _json_reply(await protocol.list_versions(store, who, bucket, key, rank))
+
+
+def _json_reply(value: object) -> Reply:
+    return Reply(200, [(b"content-type", b"application/json")], msgspec.json.encode(value))
+
+
+def _requester(call: Call) -> Requester:
+    """These operations act on no S3 header or parameter, so none may satisfy a condition."""
+    common = {name: text for name, text in call.headers.items() if name in _COMMON_HEADERS}
+    client = ClientInfo(
+        peer=call.peer,
+        secure=call.secure,
+        auth_type=call.auth_type,
+        signature_version=call.signature_version,
+        headers=common,
+    )
+    return Requester(call.found.question.access_key, client)

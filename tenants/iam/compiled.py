@@ -46,15 +46,20 @@ def with_iam(fields: dict[str, Any], details_json: str, keys: Keyring) -> dict[s
     }
 
 
-def _session(row: dict[str, Any]) -> Session:
-    texts = [text for _, text in _documents(row["managed"])] + [row["policy"]]
+def session_policy(inline: str, managed: list[list[Any]]) -> Policy | None:
+    """What limits a session; None if nothing does. `managed` is from `managed_documents`."""
+    texts = [text for _, text in _documents(managed)] + [inline]
     limits = [one for text in texts if text for one in _statements(text, "session policy")]
+    return Policy(limits) if inline or managed else None
+
+
+def _session(row: dict[str, Any]) -> Session:
     return Session(
         access_key=row["id"],
         token_digest=row["token_digest"],
         name=row["name"] if row["role_id"] else None,
         issued_at=datetime.fromisoformat(row["created"]),
-        policy=Policy(limits) if row["policy"] or row["policy_arns"] else None,
+        policy=session_policy(row["policy"], row["managed"]),
         claims=row["claims"],
     )
 

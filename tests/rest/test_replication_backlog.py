@@ -91,6 +91,32 @@ def test_a_marker_waits_for_a_refused_version_and_newer_data_does_not(
     assert column(target, "is_marker") == [False, True, False]
 
 
+def test_a_retried_change_is_not_overtaken_by_later_ones_of_its_key(
+    api, s3, versioned, target, refused
+):
+    link(api, versioned, (target, {}))
+    refused.add(put(s3, versioned))
+    put(s3, versioned)
+    put(s3, versioned, "other")
+    run(versioned)
+    assert column(target, "key") == ["other"]
+
+    refused.clear()
+    run(versioned)
+    assert column(target, "source_id") == column(versioned, "id")
+
+
+def test_an_amendment_waits_for_its_version_however_often_that_fails(
+    api, s3, versioned, target, refused
+):
+    link(api, versioned, (target, {}))
+    refused.add(put(s3, versioned))
+    fail(versioned)
+    retag(s3, versioned, "1")
+    run(versioned)
+    assert Transfer.objects.get(action="amend").attempts == 0
+
+
 def test_deleting_a_refused_version_releases_its_key(api, s3, versioned, target, refused):
     link(api, versioned, (target, {"delete_markers": True}))
     refused.add(version := put(s3, versioned))

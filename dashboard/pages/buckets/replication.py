@@ -10,6 +10,7 @@ from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 
 from buckets.configuration.replication import parse_destination
+from core.errors import InvalidArgument
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
 from dashboard.pages.buckets.fields import (
@@ -22,6 +23,9 @@ from dashboard.pages.buckets.fields import (
 from dashboard.router import page
 from replication.models import Remote
 from rest.configuration import Json
+
+# The fields of a rule that the form does not show, and keeps.
+_KEPT = ("account", "metrics", "metrics_minutes", "replication_time", "replication_time_minutes")
 
 
 class ReplicationForm(SettingsForm):
@@ -40,6 +44,8 @@ class ReplicationForm(SettingsForm):
     existing_objects = flag("Also send existing objects")
     delete_markers = flag("Replicate deletes")
     version_deletes = flag("Replicate permanent deletes of versions")
+    ignore_replicas = flag("Do not replicate changes of replicas' tags, ACLs and locks")
+    owner_override = flag("Do not replicate ACLs")
     enabled = flag("Enabled", initial=True)
 
     def prepare(self, view: BucketPage) -> None:
@@ -49,6 +55,7 @@ class ReplicationForm(SettingsForm):
             choices=choices(sorted(remotes.values_list("name", flat=True)), "This deployment"),
             help_text="An operator adds remotes with objstore remote add.",
         )
+        self.initial["ignore_replicas"] = self.initial.get("replica_modifications") is False
         if destination := self.initial.get("destination"):
             self.initial["remote"], self.initial["bucket"] = parse_destination(destination)
 
@@ -56,19 +63,46 @@ class ReplicationForm(SettingsForm):
         rule = super().document()
         service = f"objstore:s3:{rule.pop('remote')}" if "remote" in rule else "aws:s3:"
         rule["destination"] = f"arn:{service}::{rule.pop('bucket')}"
+        if rule.pop("ignore_replicas"):
+            rule["replica_modifications"] = False
+        elif self.initial.get("replica_modifications"):
+            rule["replica_modifications"] = True
+        if rule["destination"] == self.initial.get("destination"):
+            rule |= {name: self.initial.get(name) for name in _KEPT}
         return rule
+
+
+class RoleForm(SettingsForm):
+    part = "replication"
+    title = "Role"
+
+    role = forms.CharField(
+        label="Role ARN",
+        required=False,
+        help_text="The rules run as this role. Without one, they run as whoever saves them.",
+    )
+
+    def document(self) -> Json:
+        if not self.initial.get("rules"):
+            raise InvalidArgument("Add a rule first.")
+        return {"rules": self.initial["rules"], "role": self.cleaned_data["role"]}
 
 
 @page("buckets/<str:bucket>/replication/", "bucket_replication")
 class ReplicationView(RulesPage):
     tab = template = "replication"
     rule_form = ReplicationForm
+    cards = (RoleForm,)
     columns = ("Name", "Applies to", "Destination")
     advice = "Copy new versions to another bucket, region or S3 server. This needs versioning."
 
     def cells(self, rule: Json) -> Sequence[str]:
         remote, bucket = parse_destination(rule["destination"])
         return rule["id"], scope_of(rule), f"{bucket} at {remote}" if remote else bucket
+
+    def to_document(self, rules: list[Json]) -> Json:
+        stored, _ = self.load(self.rule_form.part)
+        return {"rules": rules, "role": stored.get("role", "")} if rules else {}
 
     def context(self) -> Json:
         return super().context() | {

@@ -53,6 +53,8 @@ class Command(NounCommand):
             update=options["update"],
             actor=ACTOR,
         )
+        if warning := targets.sharing_warning(target):
+            self.stderr.write(f"Warning: {warning} Use --tenant to limit it.")
         return {"name": target.name, "arn": target.arn, "secret": secret or None}
 
     def remove(self, options: Options) -> Answer:

@@ -10,7 +10,10 @@ from objstore_site.hosts.doctor import examine
 
 
 class Command(BaseCommand):
-    help = "Check servers, keys, clocks, nodes, redundancy and disks. Exit status 3 on errors."
+    help = (
+        "Check servers, keys, clocks, nodes, redundancy, disks, and shared remotes and targets."
+        " Exit status 3 on errors."
+    )
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:

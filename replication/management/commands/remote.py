@@ -39,10 +39,15 @@ class Command(NounCommand):
         return [remotes.describe(remote) for remote in Remote.objects.order_by("name")]
 
     def add(self, options: Options) -> Answer:
-        return remotes.describe(remotes.add(options["name"], **_settings(options)))
+        return self._saved(remotes.add(options["name"], **_settings(options)))
 
     def change(self, options: Options) -> Answer:
-        return remotes.describe(remotes.change(remotes.find(options["name"]), **_settings(options)))
+        return self._saved(remotes.change(remotes.find(options["name"]), **_settings(options)))
+
+    def _saved(self, remote: Remote) -> Answer:
+        if warning := remotes.sharing_warning(remote):
+            self.stderr.write(f"Warning: {warning} Use --tenant to limit it.")
+        return remotes.describe(remote)
 
     def test(self, options: Options) -> Answer:
         remotes.probe(remotes.find(options["name"]))

@@ -36,7 +36,7 @@ class Command(NounCommand):
             )
 
     def status(self, options: Options) -> Answer:
-        return [links.status(link) for link in _links(options)]
+        return [links.describe(link) for link in _links(options)]
 
     def failures(self, options: Options) -> Answer:
         failing = links.failures(_links(options))

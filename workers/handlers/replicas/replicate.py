@@ -11,6 +11,7 @@ from jobs.step import NotYet, Step
 from replication import admission, sender
 from replication.errors import Unavailable, reason_of
 from replication.models import Link
+from replication.principal import Principal
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -23,11 +24,12 @@ def replicate(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     done = cursor or 0
     total = done + link.transfer_set.count()
+    principal = Principal.of_link(link)
     try:
         with (
             admission.admitted(link.remote_id, subject),
-            sender.connect(link) as target,
-            closing(sender.Sender(link, target).steps()) as steps,
+            sender.connect(link, principal) as target,
+            closing(sender.Sender(link, target, principal).steps()) as steps,
         ):
             for sent, is_idle in steps:
                 done += sent

@@ -7,6 +7,7 @@ from dataclasses import asdict
 from typing import Any
 
 from core import clock
+from core.errors import AccessDenied
 from jobs.catalogue import REPLICATION_VERIFY
 from jobs.step import GiveUp, NotYet, Step
 from replication import admission, backlog, sender
@@ -14,6 +15,7 @@ from replication.compare import Comparison
 from replication.errors import Refused, Unavailable, reason_of
 from replication.inventory import Report
 from replication.models import Link, Resync
+from replication.principal import Principal
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -32,11 +34,12 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
         raise NotYet("waiting for the replication_resync job", after_s=2)
     after, so_far = cursor or ("", {})
     report = Report(**so_far)
+    principal = Principal.of_link(link)
     try:
-        with admission.admitted(link.remote_id, subject), sender.connect(link) as target:
+        with admission.admitted(link.remote_id, subject), sender.connect(link, principal) as target:
             for key in Comparison(link, rules, target, report, mode, bool(everything)).steps(after):
                 yield Step(done=report.compared, cursor=[key, asdict(report)])
-    except (Refused, Unavailable) as error:
+    except (AccessDenied, Refused, Unavailable) as error:
         raise GiveUp(reason_of(error)) from error
     Link.objects.filter(id=link.id).update(
         report={"at": clock.now().isoformat(), "repair": mode == "repair", **asdict(report)}

@@ -1,0 +1,185 @@
+"""What the writer of a replica, or of an imported version, must be allowed to do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any
+
+import msgspec
+
+from buckets.configuration.acl import BUCKET_OWNER, FULL_CONTROL, GROUPS, OWNER, Acl, Grant
+from buckets.configuration.replication import REPLICA
+from buckets.values import BucketView
+from core.db.pools import MISC
+from objects.access.authorization import require_acl_accepted
+from objects.access.request import Overrides
+from objects.encryption import data_keys
+from objects.metadata.found import Found, Question, VersionView
+from objects.store import Store
+from objects.values import wire
+from objects.values.client import ClientInfo
+from objects.values.draft import Draft
+from objects.values.envelope import SSE_C, EncryptionRequest
+from objects.values.lock_state import UNLOCKED, Lock
+from replication import permissions, protection
+from replication.manifest import Manifest
+from replication.permissions import Permission, unless_denied
+
+OWNER_OVERRIDE = Permission("s3:ObjectOwnerOverrideToBucketOwner", needs_allow=False)
+
+_SSE = "s3:x-amz-server-side-encryption"
+_EXISTING = """
+    SELECT id, is_null, (%(amended_at)s::timestamptz > coalesce(amended_at, '-infinity')) IS TRUE
+      FROM version WHERE id IN (%(identity)s, replica_alias(%(bucket)s, %(identity)s))
+       AND (bucket_id = %(bucket)s AND key = %(key)s) IS TRUE
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """The principal and the destination bucket. Nothing has been authorized yet."""
+
+    found: Found
+    client: ClientInfo
+    is_import: bool = False
+
+    @property
+    def bucket(self) -> BucketView:
+        assert self.found.bucket is not None
+        return self.found.bucket
+
+
+async def authorize(
+    store: Store, writer: Writer, key: str, manifest: Manifest, draft: Draft
+) -> list[Any] | None:
+    """Raise `AccessDenied` unless the manifest may be applied, now and at commit.
+
+    Returns the tags and ACL of the version that it amends, which the commit must still find.
+    """
+    if manifest.action == "delete":
+        wanted = [Permission("s3:ReplicateDelete"), *unless_denied("s3:DeleteObjectVersion")]
+        permissions.require(writer.found, writer.client, key, wanted)
+        return None
+    old, is_newer = await _existing(store, writer.bucket, key, manifest)
+    # The manifest may misdescribe a version that is here.
+    if (old or manifest).is_marker:
+        wanted = _main_action(writer, "s3:ReplicateDelete", "s3:DeleteObject")
+    else:
+        lock = UNLOCKED
+        if manifest.lock is not None:
+            lock = Lock.from_columns(msgspec.structs.asdict(manifest.lock))
+        wanted = _main_action(writer, "s3:ReplicateObject", "s3:PutObject")
+        wanted += _for_lock(lock)
+        if old is None:
+            wanted += _for_new(writer, draft)
+        elif is_newer:
+            wanted += _for_amendment(writer.bucket, old, draft)
+        keys = {
+            **lock.condition_keys(),
+            **_acl_keys(draft.acl),
+            **_encryption_keys(_encryption(store, writer.bucket, manifest, draft, old)),
+            "s3:x-amz-storage-class": (old or draft).storage_class,
+            "s3:versionid": old.wire_id if old else None,
+        }
+        wanted = [replace(one, overrides=keys, tags=draft.tags, version=old) for one in wanted]
+    permissions.require(writer.found, writer.client, key, wanted)
+    if draft.acl is not None:
+        require_acl_accepted(writer.found, Acl.loads(draft.acl))
+    return None if old is None else [old.tags, old.acl]
+
+
+async def _existing(
+    store: Store, bucket: BucketView, key: str, manifest: Manifest
+) -> tuple[VersionView | None, bool]:
+    """The version that the manifest can change, and whether its tags and ACL would be replaced."""
+    if manifest.amended_at is None and manifest.lock is None:
+        return None, False
+    given = {"bucket": bucket.id, "key": key, "identity": manifest.identity}
+    row = await store.lanes.fetch_one(MISC, _EXISTING, given | {"amended_at": manifest.amended_at})
+    if row is None:
+        return None, False
+    version_id, is_null, is_newer = row
+    wire_id = wire.NULL if is_null else version_id.hex
+    version = (await store.look(Question(None, bucket.name, key, wire_id, True))).version
+    return (version, is_newer) if version and version.id == version_id else (None, False)
+
+
+def _main_action(writer: Writer, of_replica: str, of_import: str) -> list[Permission]:
+    if writer.is_import:
+        return [Permission(of_import), *unless_denied(of_replica)]
+    return [Permission(of_replica)]
+
+
+def _for_lock(lock: Lock) -> Iterator[Permission]:
+    if lock.mode is not None:
+        yield Permission("s3:PutObjectRetention")
+    if lock.hold is not None:
+        yield Permission("s3:PutObjectLegalHold")
+
+
+def _for_new(writer: Writer, draft: Draft) -> Iterator[Permission]:
+    if draft.tags:
+        yield from unless_denied("s3:ReplicateTags")
+        if writer.is_import:
+            yield Permission("s3:PutObjectTagging")
+    if _shared(writer.bucket, draft.acl):
+        yield from unless_denied("s3:PutObjectAcl", "s3:PutObjectVersionAcl")
+    caller = writer.found.caller
+    if caller is not None and caller.tenant_id != writer.bucket.tenant_id:
+        yield OWNER_OVERRIDE
+
+
+def _for_amendment(bucket: BucketView, old: VersionView, draft: Draft) -> Iterator[Permission]:
+    """`s3:ReplicateObject` alone neither opens a version to others nor edits the bucket's own."""
+    is_own = old.replication != REPLICA
+    if draft.tags != old.tags:
+        yield Permission("s3:ReplicateTags", needs_allow=is_own)
+        if is_own:
+            yield from unless_denied("s3:PutObjectTagging", "s3:PutObjectVersionTagging")
+    is_widened = bool(_shared(bucket, draft.acl) - _shared(bucket, old.acl))
+    if is_widened or (is_own and _grants(draft.acl) != _grants(old.acl)):
+        yield Permission("s3:PutObjectVersionAcl")
+        yield from unless_denied("s3:PutObjectAcl")
+
+
+def _grants(acl: str | None) -> set[Grant]:
+    return set(Acl.loads(acl).grants) - {Grant(OWNER, FULL_CONTROL)}
+
+
+def _shared(bucket: BucketView, acl: str | None) -> set[Grant]:
+    """The grants to anyone but the bucket's tenant."""
+    owners = (OWNER, BUCKET_OWNER, bucket.canonical_id)
+    return {grant for grant in _grants(acl) if grant.grantee not in owners}
+
+
+def _acl_keys(stored: str | None) -> Overrides:
+    """The values of the headers that would set this ACL."""
+    if stored is None:
+        return {}
+    acl = Acl.loads(stored)
+    if acl.canned:
+        return {"s3:x-amz-acl": acl.canned}
+    grantees: dict[str, list[str]] = {}
+    for grantee, permission in acl.grants:
+        name = f"s3:x-amz-grant-{permission.lower().replace('_', '-')}"
+        grantees.setdefault(name, []).append(f"{'uri' if grantee in GROUPS else 'id'}={grantee}")
+    return {name: ", ".join(listed) for name, listed in grantees.items()}
+
+
+def _encryption(
+    store: Store, bucket: BucketView, manifest: Manifest, draft: Draft, old: VersionView | None
+) -> EncryptionRequest | None:
+    """What protects the version here."""
+    envelope = old.encryption if old else protection.customer_envelope(manifest)
+    if envelope is not None:
+        return envelope.as_request()
+    return None if old else data_keys.choose(store, bucket, draft.encryption)
+
+
+def _encryption_keys(encryption: EncryptionRequest | None) -> Overrides:
+    if encryption is None:
+        return {}
+    if encryption.mode == SSE_C:
+        return {f"{_SSE}-customer-algorithm": "AES256"}
+    return {_SSE: encryption.mode, f"{_SSE}-aws-kms-key-id": encryption.key_id}

@@ -1,0 +1,70 @@
+"""The principal that a link's or an import's job acts as."""
+
+from __future__ import annotations
+
+from buckets.configuration.replication import ReplicationConfiguration
+from buckets.values import BucketView
+from core import clock
+from core.errors import AccessDenied, NoSuchBucket
+from objects.metadata.found import Found, Question
+from objects.store import Store
+from replication.models import Link
+from replication.permissions import check_until_commit
+from tenants.delegation import Delegation
+from tenants.iam import delegating
+from tenants.principal import Caller
+
+# A running job notices a change of its principal's policies after so long.
+MAX_AGE_S = 1.0
+
+
+def delegation_of(bucket: BucketView) -> Delegation:
+    """Whom the bucket's rules run as. Those of an earlier release run as its tenant."""
+    rules = bucket.configuration.get(ReplicationConfiguration)
+    return (rules and rules.run_as) or delegating.of_root(bucket.tenant_id)
+
+
+class Principal:
+    """The job's thread loads it, and the transfers in flight use what was loaded last."""
+
+    def __init__(self, delegation: Delegation) -> None:
+        self._load(delegation)
+
+    @classmethod
+    def of_link(cls, link: Link) -> Principal:
+        return cls(delegation_of(BucketView.of(link.bucket)))
+
+    def refresh(self, delegation: Delegation | None = None) -> None:
+        """Switch to another delegation, or reload the policies if they are old. Blocks."""
+        delegation = delegation or self._delegation
+        if delegation != self._delegation or clock.monotonic() - self._loaded_at > MAX_AGE_S:
+            self._load(delegation)
+
+    @property
+    def caller(self) -> Caller | None:
+        """Raises `AccessDenied` if nobody can act as this principal any more."""
+        loaded = self._loaded
+        if isinstance(loaded, str):
+            raise AccessDenied(f"{loaded} Save the replication rules again to resume.")
+        return loaded
+
+    async def look_up(
+        self, store: Store, bucket: BucketView, key: str | None = None, version: str | None = None
+    ) -> Found:
+        """As `authorization.look_up`. `NoSuchBucket` if this very bucket is gone."""
+        found = await store.look(Question(None, bucket.name, key, version, key is not None))
+        if found.bucket is None or found.bucket.id != bucket.id:
+            raise NoSuchBucket(bucket_name=bucket.name)
+        check_until_commit(found, self._identify)
+        return found
+
+    def _identify(self, found: Found) -> None:
+        found.caller = self.caller
+
+    def _load(self, delegation: Delegation) -> None:
+        self._loaded: Caller | str | None
+        try:
+            self._loaded = delegating.load(delegation)
+        except AccessDenied as error:
+            self._loaded = error.message
+        self._delegation, self._loaded_at = delegation, clock.monotonic()

@@ -1,0 +1,154 @@
+"""Reading, saving and deleting a bucket's replication rules, for every API."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+
+from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
+from buckets.models import ENABLED
+from buckets.values import BucketView
+from core.errors import InvalidArgument, InvalidRequest
+from objects.access import authorization
+from objects.access.requester import Requester
+from objects.metadata.found import Found
+from objects.services import buckets
+from objects.store import Store
+from objects.values.client import ClientInfo
+from replication import backlog, claims, links, permissions, source_access
+from replication.destination_access import OWNER_OVERRIDE
+from replication.models import Link
+from replication.permissions import INTERNAL, Permission
+from tenants.delegation import Delegation
+from tenants.iam import delegating
+from tenants.policy.parser import ARN_PREFIX
+from tenants.principal import SYSTEM, Caller
+
+# Gets the present rules under the bucket's lock, and raises to prevent the change.
+Precondition = Callable[[ReplicationConfiguration | None], None]
+
+_CLASS_NAME = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
+_SESSION_NAME = "s3-replication"
+
+
+async def get(store: Store, who: Requester, bucket_name: str) -> ReplicationConfiguration | None:
+    """The rules, if the bucket has any."""
+    found = await _authorize(store, who, "s3:GetReplicationConfiguration", bucket_name)
+    assert found.bucket is not None
+    return found.bucket.configuration.get(ReplicationConfiguration)
+
+
+async def put(
+    store: Store,
+    who: Requester,
+    bucket_name: str,
+    rules: ReplicationConfiguration,
+    precondition: Precondition | None = None,
+) -> None:
+    """Replace the rules. They run as their role if the tenant has it, and otherwise as `who`.
+
+    A destination that is no longer named loses its backlog.
+    """
+    found = await _authorize(store, who, "s3:PutReplicationConfiguration", bucket_name)
+    await store.control(_replace, found, who.client, rules, precondition)
+
+
+async def delete(
+    store: Store, who: Requester, bucket_name: str, precondition: Precondition | None = None
+) -> None:
+    """Remove the rules and their backlog."""
+    found = await _authorize(store, who, "s3:PutReplicationConfiguration", bucket_name)
+    await store.control(_replace, found, who.client, None, precondition)
+
+
+async def _authorize(store: Store, who: Requester, action: str, bucket_name: str) -> Found:
+    found = await authorization.look_up(store, who.credential, bucket_name)
+    authorization.require(found, who.client, action)
+    return found
+
+
+def _replace(
+    found: Found,
+    client: ClientInfo,
+    rules: ReplicationConfiguration | None,
+    precondition: Precondition | None,
+) -> None:
+    with buckets.changing(found) as bucket:
+        before = bucket.configuration.get(ReplicationConfiguration)
+        if precondition is not None:
+            precondition(before)
+        if rules is None:
+            backlog.lock()
+            buckets.unconfigure(found, ReplicationConfiguration)
+        else:
+            run_as = _delegation(found.caller, client, bucket, rules.role)
+            _check(delegating.load(run_as), bucket, rules)
+            backlog.start()
+            buckets.configure(found, replace(rules, run_as=run_as))
+        wanted = rules.destinations if rules else set()
+        present = Link.objects.filter(bucket_id=bucket.id)
+        removed, _ = present.exclude(destination__in=wanted).delete()
+        for arn in sorted(wanted.difference(present.values_list("destination", flat=True))):
+            remote = links.remote_of(bucket, arn)
+            # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
+            claims.check(Link.objects.create(bucket_id=bucket.id, destination=arn, remote=remote))
+        backfill = rules.backfill_since(before) if rules else set()
+        # Finds existing objects, and clears the status of what is no longer to be sent.
+        if removed or backfill:
+            backlog.resync(bucket.id, backfill)
+
+
+def _delegation(
+    caller: Caller | None, client: ClientInfo, bucket: BucketView, role_arn: str
+) -> Delegation:
+    if caller is SYSTEM:
+        caller = delegating.load(delegating.of_root(bucket.tenant_id))
+    role = delegating.find_role(bucket.tenant_id, role_arn.strip())
+    if role is None:
+        return delegating.of_caller(caller)
+    keys = {
+        "aws:securetransport": ["true" if client.secure else "false"],
+        "aws:sourceip": [client.peer],
+        "aws:useragent": [client.headers.get("user-agent", "")],
+        "aws:referer": [client.headers.get("referer", "")],
+        "aws:requestedregion": [bucket.region],
+        "aws:viaawsservice": ["false"],
+    }
+    keys = {name: values for name, values in keys.items() if values[0]}
+    return delegating.pass_role(caller, role, ARN_PREFIX + bucket.name, keys, _SESSION_NAME)
+
+
+def _check(principal: Caller | None, bucket: BucketView, rules: ReplicationConfiguration) -> None:
+    """Refuse rules that cannot work. Each object is authorized later, when it is sent."""
+    targets = {
+        arn: links.local_destination(bucket, arn)
+        for arn in sorted(rules.destinations)
+        if links.remote_of(bucket, arn) is None
+    }
+    for rule in rules.rules:
+        if rule.storage_class is not None and not _CLASS_NAME.fullmatch(rule.storage_class):
+            raise InvalidArgument("A storage class has upper-case letters, digits and underscores.")
+        prefix = rule.prefix or ""
+        permissions.require_for_prefix(principal, INTERNAL, bucket, prefix, source_access.READ)
+        if (target := targets.get(rule.destination)) is None:
+            continue
+        if bucket.object_lock and not target.object_lock:
+            raise InvalidRequest(f"Enable object lock on {target.name} first.")
+        if rule.account not in (None, target.account_id):
+            raise InvalidArgument(f"{target.name} belongs to the account {target.account_id}.")
+        wanted = _at_destination(bucket, rule)
+        permissions.require_for_prefix(principal, INTERNAL, target, prefix, wanted)
+    if bucket.versioning != ENABLED:
+        raise InvalidRequest("Versioning must be enabled on a bucket to replicate it.")
+
+
+def _at_destination(source: BucketView, rule: ReplicationRule) -> list[Permission]:
+    wanted = [Permission("s3:ReplicateObject")]
+    if source.object_lock:
+        wanted += [Permission("s3:PutObjectRetention"), Permission("s3:PutObjectLegalHold")]
+    if rule.delete_markers or rule.version_deletes:
+        wanted.append(Permission("s3:ReplicateDelete"))
+    if rule.owner_override:
+        wanted.append(OWNER_OVERRIDE)
+    return wanted
