@@ -92,6 +92,7 @@ def values(api, versioned):
         "name": "name",
         "prefix": "private",
         "action": "s3:GetObject",
+        "destination": "arn:aws:s3:::backup",
     }
 
 
