@@ -8,14 +8,18 @@ import pytest
 
 from core.errors import NoSuchKey, NotEnoughDrives, RateLimited, UnknownOutcome
 from core.io import bridge
+from core.names import random_hex
 from core.observability import metrics
+from core.settings.redis_url import RedisAddress
 from core.signing.sigv4_client import Signer
 from objects.rate_limits.adaptive import MIN_RATE, AdaptiveLimit
 from objects.rate_limits.limiter import SCOPE_HEADER, RateLimiter
+from objects.rate_limits.token_buckets import SharedBuckets
 from tenants import credentials, limits
 from tenants.callers import load_caller
 from tenants.iam import sessions
 from tenants.iam.actors import Actor
+from tenants.principal import RateLimit
 from tests.rest.boto import posted_form
 from tests.support.raw_asgi import in_header, plain
 
@@ -160,6 +164,25 @@ def test_gateways_share_a_limit(api, new_limiter, redis_url):
     admitted = sum(is_admitted(new_limiter(redis_url), caller) for _ in range(TRIES))
 
     assert 5 <= admitted <= 5 + 5 * (monotonic() - started)
+
+
+@pytest.mark.parametrize(("tokens", "idle_s"), [(0, 60), (1000, 0)])
+def test_redis_allows_no_burst_beyond_one_second_of_the_rate(redis_url, tokens, idle_s):
+    """Neither after a pause, nor with the tokens of a limit that has been lowered."""
+    name, client = random_hex(8), RedisAddress.parse(redis_url).async_client(timeout_s=60)
+
+    async def burst():
+        now_s, _ = await client.time()
+        level = {"tokens": tokens, "at": (now_s - idle_s) * 10**6}
+        await client.hset(f"objstore:rate:tenant:{name}", mapping=level)
+        await client.aclose()
+        shared = SharedBuckets(redis_url)
+        # One call of the script, so no time passes between the requests.
+        refusals = await shared._take_in_redis([[RateLimit("tenant", name, 5)]] * TRIES)
+        await shared.close()
+        return refusals
+
+    assert bridge.run(burst()).count(None) == 5
 
 
 def test_without_redis_each_process_limits_by_itself(api, other, new_limiter, tmp_path):
