@@ -85,6 +85,7 @@ class Runner:
     def _start(self) -> None:
         terminal, home = self.terminal, self.home
         terminal.say(f"Starting the store in {home.path}")
+        is_first_start = not home.credentials.exists()
         self._warn_of_unlikely_drives()
         self.servers = LocalServers.of(self.config, home)
         if self.servers.lack_programs():
@@ -127,6 +128,7 @@ class Runner:
             servers=self.servers.described(),
             drives=paths,
             durability=home.durability.read_text(),
+            is_first_start=is_first_start,
         )
         if not paths and (shortage := home.lacks_room(self.config.nodes)):
             terminal.say(shortage)

@@ -39,16 +39,34 @@ class Terminal:
         servers: str,
         drives: Sequence[Path],
         durability: str,
+        is_first_start: bool,
     ) -> None:
-        """Where everything is, the key, what the store survives, and what to try."""
+        """Where everything is, the key, what the store survives, and what to try.
+
+        Secrets are shown only at the first start, and only on a terminal: other output is a log.
+        """
+        file = config.home / "credentials.json"
+        shows_secrets = is_first_start and sys.stdout.isatty()
+
+        def shown(name: str) -> str:
+            return credentials[name] if shows_secrets else f"in {_short(file)}"
+
+        def for_shell(name: str) -> str:
+            if shows_secrets or not credentials.get(name):
+                return shlex.quote(credentials.get(name) or "...")
+            return f"$(jq -r .{name} {shlex.quote(str(file))})"
+
         endpoint, told = credentials["endpoint"], credentials["admin_password"]
-        password = f"password {told}" if told else "with the password chosen in the console"
+        password = (
+            f"password {shown('admin_password')}"
+            if told
+            else "with the password chosen in the console"
+        )
         scheme = "https" if config.tls.cert_file else "http"
         console = (
             config.console.url
             or f"{scheme}://{reachable(config.console.host)}:{config.console.port}"
         )
-        token = credentials.get("api_token") or "..."
         if Path(sys.argv[0]).name == "objstore":
             aws, manage = "aws", "objstore"
         else:
@@ -57,7 +75,7 @@ class Terminal:
             manage += f" --home {shlex.quote(str(config.home))}"
         key, secret = credentials["access_key"], credentials["secret_key"]
         no_key = f"unknown; create one with {manage} key create --tenant {config.cluster.tenant}"
-        login = f"AWS_ACCESS_KEY_ID={shlex.quote(key or '...')} AWS_SECRET_ACCESS_KEY={shlex.quote(secret or '...')}"
+        login = f"AWS_ACCESS_KEY_ID={shlex.quote(key or '...')} AWS_SECRET_ACCESS_KEY={for_shell('secret_key')}"
         self._line(
             f"""
 objstore is ready after {self._seconds()}.
@@ -71,7 +89,7 @@ objstore is ready after {self._seconds()}.
   home       {config.home}    logs in {_short(config.home / "logs")}, key in credentials.json
 
   access key {key or no_key}
-  secret key {secret}
+  secret key {secret and shown("secret_key")}
 
 {durability}
 Back up {_short(config.crypto.master_key_file.parent)}: with it, a lost database can be rebuilt from the drives.
@@ -82,7 +100,7 @@ Try, in another terminal:
   {aws} --endpoint-url {endpoint} s3 mb s3://photos
   echo hello | {aws} --endpoint-url {endpoint} s3 cp - s3://photos/hello.txt
   {aws} --endpoint-url {endpoint} s3 ls s3://photos
-  curl -H 'Authorization: Bearer {token}' {console}/buckets/photos/objects
+  curl -H "Authorization: Bearer {for_shell("api_token")}" {console}/buckets/photos/objects
   {manage} cluster status
 
 Ctrl-C stops everything; the next start continues with the same data.

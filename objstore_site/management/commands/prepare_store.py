@@ -100,6 +100,7 @@ class Command(BaseCommand):
         }
         if wanted != known:
             credentials.write(home.credentials, wanted)
+        self.stdout.write(f"The access key and the admin's password are in {home.credentials}.")
 
 
 def _migrate() -> None:
