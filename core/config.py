@@ -95,6 +95,7 @@ class Console:
     url: str = setting("", "Public URL of a console behind a proxy, such as `https://console.example.org`. With https, cookies are marked Secure. Unless `proxy.trusted` is set, every peer is then trusted as a proxy.", kind=text.origin)
     login_failures: int = setting("10", "Failed log-ins after which a user name, or an address, is locked out.", kind=text.positive)
     lockout_s: float = setting("900", "How long a lock-out lasts.", kind=text.positive_number)
+    require_second_factor: bool = setting("false", "Operators and users of the Django admin must set up two-factor authentication before their log-in can do anything else. Tokens and access keys are not affected.")
     secret_key_file: Path = setting("$home/keys/django.key", "File with Django's secret key; created on first start.")
     debug: bool = setting("false", "Show Django's debug pages. Do not enable in production.")
 

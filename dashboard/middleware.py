@@ -1,4 +1,4 @@
-"""Headers of every dashboard response, including the log-in and error pages."""
+"""Security headers of every page: the dashboard, the Django admin and the API reference."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ POLICY = (
     "media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; "
     "frame-ancestors 'none'"
 )
+# The API reference shows a downloaded image from a blob: URL.
+_REFERENCE_POLICY = POLICY.replace("data:", "data: blob:")
 
 
 class SecurityHeaders(MiddlewareMixin):
@@ -18,4 +20,8 @@ class SecurityHeaders(MiddlewareMixin):
         if request.path.startswith("/ui/"):
             response.setdefault("Content-Security-Policy", POLICY)
             response["Cache-Control"] = "no-store"
+        elif request.path.startswith("/api/v1/docs"):
+            response.setdefault("Content-Security-Policy", _REFERENCE_POLICY)
+        elif response.get("Content-Type", "").startswith("text/html"):
+            response.setdefault("Content-Security-Policy", POLICY)
         return response

@@ -64,6 +64,7 @@ MIDDLEWARE = [
     "django_otp.middleware.OTPMiddleware",
     "objstore_site.console.second_factor.RequireSecondFactor",
     "objstore_site.console.oidc_session.RequireOidcLink",
+    "objstore_site.console.second_factor.RequireEnrolment",
     "objstore_site.console.attribution.RequestContextMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
@@ -79,7 +80,7 @@ WSGI_APPLICATION = "objstore_site.wsgi.application"
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
-        # First, because it overrides templates of the admin.
+        # First, because it overrides templates of the admin and the API reference.
         "DIRS": [BASE_DIR / "dashboard" / "templates"],
         "APP_DIRS": True,
         "OPTIONS": {

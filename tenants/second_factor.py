@@ -18,13 +18,23 @@ from django.http import HttpRequest
 from django_otp.oath import TOTP
 
 from core import clock, crypto
+from core.config import config
 from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from tenants import audit
 from tenants.keyring import keyring
-from tenants.models import ConsoleAccount, SecondFactor
+from tenants.models import ConsoleAccount, Role, SecondFactor
 
 RECOVERY_CODES = 10
 CODE_REFUSED = "Enter a current, unused code from your authenticator app, or a recovery code."
+
+
+def is_required(login: User) -> bool:
+    """Whether the settings demand a second factor of this user."""
+    return config().console.require_second_factor and (
+        login.is_superuser
+        or login.is_staff
+        or ConsoleAccount.objects.filter(login=login, role=Role.OPERATOR).exists()
+    )
 
 
 def new_key(login: User) -> bytes:

@@ -12,15 +12,17 @@ from django.contrib import auth
 from django.contrib.auth.models import User
 from django.contrib.auth.password_validation import validate_password
 from django.db import transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, QueryDict
 from django.http.response import HttpResponseBase
 from django.views import View
 
 from core.errors import AccessDenied, InvalidArgument
+from dashboard.pages import oidc
 from dashboard.pages.login import code_field
 from dashboard.router import page
 from dashboard.views import PageView, errors_into
 from tenants import second_factor
+from tenants.iam import linked_logins
 from tenants.models import Role, SecondFactor
 
 _PENDING_KEY = "pending_totp_key"
@@ -104,20 +106,33 @@ class AccountView(_OwnLoginView):
 @page("account/two-factor/", "two_factor")
 class TwoFactorView(_OwnLoginView):
     def get(self, request: HttpRequest, form: FactorForm | None = None) -> HttpResponse:
+        form = form or self._form()
         if self.device:
-            return self._page(form=form or FactorForm())
+            return self._page(form=form)
         key = second_factor.setup_key(self.login, self._pending_key())
         url = f"otpauth://totp/objstore:{quote(str(self.login))}?secret={key}&issuer=objstore"
         image = segno.make_qr(url).svg_data_uri(scale=4, light="white")
-        return self._page(form=form or FactorForm(), key=key, image=image)
+        return self._page(
+            form=form, key=key, image=image, is_required=second_factor.is_required(self.login)
+        )
 
     def post(self, request: HttpRequest) -> HttpResponse:
-        form = FactorForm(request.POST)
+        form = self._form(request.POST)
         if form.is_valid():
             with errors_into(form):
-                self.require_password(form.cleaned_data["password"])
+                if "password" in form.fields:
+                    self.require_password(form.cleaned_data["password"])
                 return self._change(request.POST.get("do"), form.cleaned_data["code"])
         return self.get(request, form)
+
+    def _form(self, data: QueryDict | None = None) -> FactorForm:
+        """A recent OIDC log-in stands in for the password, which such a user may not have."""
+        form = FactorForm(data)
+        if oidc.is_recent_login(self.request):
+            del form.fields["password"]
+        elif linked_logins.SESSION_KEY in self.request.session:
+            form.fields["password"].help_text = "If you have none, log out and log in again."
+        return form
 
     def _change(self, action: str | None, code: str) -> HttpResponse:
         actor = self.actor

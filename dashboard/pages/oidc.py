@@ -35,6 +35,14 @@ _COOKIE = _AWAITING_CODE = "oidc_pending"
 _EXPIRED = "The log-in took too long. Try again."
 
 
+def is_recent_login(request: HttpRequest) -> bool:
+    """Whether the session began at the issuer within the last `PENDING_S` seconds."""
+    if linked_logins.SESSION_KEY not in request.session:
+        return False
+    began = request.session.get_expiry_date() - SESSION_LENGTH
+    return clock.now() - began < timedelta(seconds=PENDING_S)
+
+
 class CodeForm(forms.Form):
     code = code_field()
 

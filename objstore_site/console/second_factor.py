@@ -1,19 +1,31 @@
-"""Ends any session that has not passed its user's second factor, for every page and API."""
+"""Enforces second factors on the sessions of every page and API."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from django.contrib.auth.models import AnonymousUser
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
 from django.utils.deprecation import MiddlewareMixin
 from django.utils.functional import SimpleLazyObject
+from django_htmx.http import HttpResponseClientRedirect
 
+from core.config import config
+from rest.problems import problem
+from tenants import second_factor
 from tenants.models import SecondFactor
+
+# All that a log-in can reach until it has set up a required second factor.
+_ENROLMENT_PATHS = (
+    "/ui/account/two-factor/", "/ui/login/", "/ui/logout/", "/api/v1/session", "/api/v1/session/",
+)  # fmt: skip
+_ENROLMENT_PREFIXES = ("/static/", "/ui/login/oidc/")
+_PAGE_PREFIXES = ("/ui/", "/admin/", "/api/v1/docs")
 
 
 class RequireSecondFactor(MiddlewareMixin):
-    """Comes after django-otp's middleware."""
+    """Ends a session that has not passed its user's second factor. Follows django-otp's."""
 
     def process_request(self, request: Any) -> None:
         user = request.user
@@ -27,3 +39,24 @@ def _verified(request: HttpRequest, user: Any) -> Any:
         request.session.flush()
         return AnonymousUser()
     return user
+
+
+class RequireEnrolment(MiddlewareMixin):
+    """Confines a log-in that lacks a required second factor to the page that sets one up."""
+
+    def process_request(self, request: Any) -> HttpResponse | None:
+        if not config().console.require_second_factor:
+            return None
+        path, user = request.path_info, request.user
+        if path in _ENROLMENT_PATHS or path.startswith(_ENROLMENT_PREFIXES):
+            return None
+        if user.is_anonymous or user.is_verified() or not second_factor.is_required(user):
+            return None
+        url = reverse("ui:two_factor")
+        if "HX-Request" in request.headers:
+            return HttpResponseClientRedirect(url)
+        if path == "/" or path.startswith(_PAGE_PREFIXES):
+            return HttpResponseRedirect(url)
+        return problem(
+            403, "SecondFactorRequired", f"Set up two-factor authentication at {url} first."
+        )

@@ -9,6 +9,7 @@ from django.core.management import call_command
 from django.test import Client
 from django_otp.oath import totp
 
+from core.config import override
 from core.names import random_hex
 from jobs.models import Change
 
@@ -115,3 +116,55 @@ def test_a_new_password_ends_other_sessions(person):
     assert is_in(person.client)
     assert not is_in(earlier)
     assert is_in(person.log_in(password=new["new"]))
+
+
+@pytest.fixture
+def required():
+    with override(console={"require_second_factor": True}):
+        yield
+
+
+@pytest.mark.parametrize("url", LOGINS)
+def test_an_operator_without_a_required_second_factor_can_only_enrol(person, required, url):
+    person.client = client = person.log_in(url)
+    for page in ("/ui/", "/ui/account/", "/admin/", "/admin/auth/user/", "/api/v1/docs/"):
+        assert client.get(page)["Location"] == SETUP
+    assert client.get("/ui/jobs/", headers={"HX-Request": "true"})["HX-Redirect"] == SETUP
+    for refused in (client.post("/api/v1/tokens"), client.get("/buckets/any/objects")):
+        assert (refused.status_code, refused.json()["code"]) == (403, "SecondFactorRequired")
+
+    person.enrol()
+
+    assert is_in(client)
+    assert client.get("/api/v1/tenants").status_code == 200
+
+
+def test_a_required_second_factor_that_is_removed_must_be_set_up_again(person, required):
+    person.change("disable", person.enrol()[0])
+    assert not is_in(person.client)
+    person.enrol()
+    call_command("totp", "reset", str(person.user))
+    assert not is_in(person.client)
+    person.enrol()
+    assert is_in(person.client)
+
+
+@pytest.mark.parametrize(
+    ("role", "is_staff", "status"),
+    [("operator", False, 403), ("tenant_admin", True, 403), ("tenant_admin", False, 200)],
+)
+def test_the_requirement_covers_operators_and_staff_but_no_tokens(
+    person, operator, required, role, is_staff, status
+):
+    account = {"username": random_hex(8), "password": PASSWORD, "user": "root", "role": role}
+    operator.post("console-accounts", account, expect=201)
+    User.objects.filter(username=account["username"]).update(is_staff=is_staff)
+
+    client = person.log_in(username=account["username"])
+
+    assert client.get("/api/v1/me").status_code == status
+
+
+@pytest.mark.parametrize("url", ["/ui/login/", "/admin/login/", "/api/v1/docs/", "/missing"])
+def test_every_page_has_a_content_security_policy(site, url):
+    assert "script-src 'self';" in Client().get(url)["Content-Security-Policy"]

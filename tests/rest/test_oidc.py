@@ -268,3 +268,20 @@ def test_a_second_factor_is_still_asked_for(account):
     for given, expected in (("wrong", False), (recovery_codes[0], True)):
         client.post(page, {"code": given})
         assert is_logged_in(client) == expected
+
+
+def test_an_operator_sets_up_a_required_second_factor_without_a_password(account, monkeypatch):
+    User.objects.filter(username=account["username"]).update(is_superuser=True)
+    client, setup = Client(), "/ui/account/two-factor/"
+    with override(console={"require_second_factor": True}):
+        client.get(callback_for(client))
+        assert client.get("/ui/")["Location"] == setup
+        key = b32decode(client.get(setup).context["key"])
+
+        with monkeypatch.context() as later:
+            later.setattr("dashboard.pages.oidc.PENDING_S", 0)
+            refused = client.post(setup, {"do": "enable", "code": f"{totp(key):06}"})
+            assert "password" in refused.context["form"].errors
+        client.post(setup, {"do": "enable", "code": f"{totp(key):06}"})
+
+        assert is_logged_in(client)
