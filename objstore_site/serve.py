@@ -22,6 +22,7 @@ from core.config import config, default_environment, environment
 from core.errors import ConfigurationError
 from core.observability import logs
 from core.settings.flags import consume_flags, settings_parser
+from objstore_imports.isolation import python_command
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
 from objstore_site.local.drives import node_drives, remembered_drives
@@ -128,7 +129,7 @@ def _start_metrics_port(role: str) -> None:
     """In a child process, not a thread: several roles fork, and would inherit its socket."""
     is_set = "OBJSTORE_METRICS_ROLES" in config().explicit
     subprocess.Popen(
-        [sys.executable, "-m", "objstore_site.serve", "metrics"],
+        [*python_command("objstore_site.serve"), "metrics"],
         env=environment({} if is_set else {"OBJSTORE_METRICS_ROLES": role}),
         preexec_fn=privileges.dying_with(os.getpid(), signal.SIGTERM),
     )

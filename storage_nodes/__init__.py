@@ -1,1 +1,5 @@
 """Segments and shards on drives: placement, coding, shard stores, nodes and their health."""
+
+from objstore_imports.isolation import pin_packages
+
+pin_packages()

@@ -19,6 +19,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from core.config import environment
+
 LANES = 8
 _BLOCK = 64
 _START = (0x67452301, 0xEFCDAB89, 0x98BADCFE, 0x10325476)
@@ -120,7 +122,9 @@ def kernel() -> Kernel:
     try:
         compiled = subprocess.run(
             [sys.executable, "-m", "core.hashing.md5_kernel"],
+            # The working directory must come first on its path, before any other `core`.
             cwd=Path(__file__).parents[2],
+            env=environment({"PYTHONSAFEPATH": ""}),
             capture_output=True,
             timeout=_PATIENCE_S,
             check=False,

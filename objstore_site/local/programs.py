@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
+from objstore_imports.isolation import python_command
 from objstore_site.local.plan import REPOSITORY
 
 CHANNEL = "conda-forge"
@@ -79,7 +80,7 @@ def fetch(directory: Path, packages: Sequence[str]) -> str:
     """
     if are_fetched(directory, packages):
         return ""
-    command = [sys.executable, "-m", "objstore_site.local.fetch", str(directory), *packages]
+    command = [*python_command("objstore_site.local.fetch"), str(directory), *packages]
     for _ in range(ATTEMPTS):
         try:
             done = subprocess.run(

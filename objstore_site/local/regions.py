@@ -13,6 +13,7 @@ from pathlib import Path
 import urllib3
 
 from core.config import environment
+from objstore_imports.isolation import python_command
 from objstore_site.local import credentials
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
@@ -36,7 +37,7 @@ class Region:
         }
         ports = {f"OBJSTORE_{role}_PORT": str(port + n) for role, n in _PORT_OFFSETS.items()}
         self._process = subprocess.Popen(
-            [sys.executable, "-m", "objstore_site.local"],
+            python_command("objstore_site.local"),
             env=inherited | ports | {"OBJSTORE_HOME": str(self.home)},
             start_new_session=True,
         )

@@ -9,11 +9,11 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import sys
 from types import FrameType
 
 from core.config import Jobs
 from jobs.catalogue import FAMILIES
+from objstore_imports.isolation import python_command
 from objstore_site.local import privileges
 
 STORAGE, EXTERNAL = "storage", "external"
@@ -43,7 +43,7 @@ def run_both(concurrency: int | None) -> int:
     `concurrency` is the size of the storage pool. Settings reach the children by the environment.
     """
     sizes = {STORAGE: ["--concurrency", str(concurrency)] if concurrency else [], EXTERNAL: []}
-    command = [sys.executable, "-m", "objstore_site.serve", "worker"]
+    command = [*python_command("objstore_site.serve"), "worker"]
     children = [
         subprocess.Popen(
             [*command, "--pool", pool, *sizes[pool]],

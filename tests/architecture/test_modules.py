@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import ast
 
-from tests.support.repository import REPOSITORY, modules
+from objstore_imports import isolation
+from tests.support.repository import PACKAGES, REPOSITORY, modules
 
 ALL = [str(path.relative_to(REPOSITORY)) for path in modules()]
 
@@ -21,5 +22,11 @@ def test_every_module_begins_with_its_head() -> None:
 
 def test_package_files_hold_a_docstring_only() -> None:
     packages = [name for name in ALL if name.endswith("__init__.py")]
+    with_code = [name for name in packages if len(_tree(name).body) != 1]
 
-    assert [name for name in packages if len(_tree(name).body) != 1] == []
+    # These have entry points, and pin our packages before anything else is imported.
+    assert with_code == ["objstore_site/__init__.py", "storage_nodes/__init__.py"]
+
+
+def test_every_top_level_package_is_pinned() -> None:
+    assert set(PACKAGES) == isolation.PACKAGES

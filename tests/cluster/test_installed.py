@@ -1,5 +1,6 @@
 """The `objstore` command of a built wheel runs small stores outside the checkout."""
 
+import json
 import random
 import shutil
 import subprocess
@@ -43,12 +44,24 @@ def installed(tmp_path_factory):
     return target
 
 
+def add_users_project(directory):
+    """Packages of our names that end any process that imports them, and one of another name."""
+    for name in PACKAGES:
+        if not name.startswith("objstore_") and name != "storage_nodes":
+            (directory / name).mkdir()
+            (directory / name / "__init__.py").write_text(f"raise SystemExit('foreign {name}')")
+    (directory / "users_backend.py").write_text("class Storage: ...")
+
+
 @pytest.fixture
 def store(installed):
+    """Its working directory is a user's project, which is also first on PYTHONPATH."""
     with tempfile.TemporaryDirectory(prefix="objstore-installed-") as name:
         directory = Path(name)
         directory.chmod(0o755)  # as root, PostgreSQL runs as another user
-        store = LocalStore(directory / "home", {**SMALL, "PYTHONPATH": str(installed)})
+        add_users_project(directory)
+        settings = {**SMALL, "PYTHONPATH": f"{directory}:{installed}"}
+        store = LocalStore(directory / "home", settings)
         store.directory = directory
         store.manage_command = [str(installed / "bin/objstore")]
         yield store
@@ -80,7 +93,23 @@ def files(root):
 def test_the_wheel_holds_every_file_of_every_source_package(installed):
     assert files(installed) == files(REPOSITORY)
     assert [name for name in NEW_FILES if not (installed / name).exists()] == []
-    assert not (installed / "benchmarks").exists()
+    for name in ("benchmarks", "events", "django_common"):  # PyPI has the last two
+        assert not (installed / name).exists()
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["-m", "objstore_site.serve", "--help"],
+        ["-m", "objstore_site.local", "--help"],
+        ["-m", "storage_nodes.node", "--help"],
+        [REPOSITORY / "manage.py", "version"],
+        ["-c", "import objstore_site.cli; from users_backend import Storage"],
+    ],
+)
+def test_every_entry_point_runs_inside_a_users_project(store, arguments):
+    command = [sys.executable, *arguments]
+    subprocess.run(command, cwd=store.directory, env=store.environment(), check=True)
 
 
 @pytest.mark.parametrize(
@@ -121,6 +150,12 @@ def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, poli
     wait_for(lambda: promise in (store.home / "runner.log").read_text(), "the banner")
     wait_for(lambda: is_journaled(store), "the journal", tail=store.log_tail)
     assert store.interrupt() == 0
+    logs = [store.home / "runner.log", *(store.home / "logs").iterdir()]
+    logged = "".join(path.read_text() for path in logs)
+    assert not [name for name in PACKAGES if f"foreign {name}" in logged]
+    saved = json.loads((store.home / "credentials.json").read_text())
+    for name in ("secret_key", "api_token", "admin_password"):
+        assert saved[name] not in logged
 
     shutil.rmtree(store.home / "postgresql")
     store.manage("rebuild")
