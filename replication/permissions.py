@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable, Mapping
 from copy import copy
 from dataclasses import dataclass, field, replace
@@ -163,8 +164,9 @@ def _may_differ_by_object(request: AccessRequest, decision: Decision) -> bool:
 
 
 def _has_object_keys(decision: Decision) -> bool:
-    conditions = (decision.statement or {}).get("Condition", {})
-    return any(key.lower().startswith(_OBJECT_KEYS) for keys in conditions.values() for key in keys)
+    # As text, because an old user policy may have a Condition of any shape.
+    conditions = json.dumps((decision.statement or {}).get("Condition")).lower()
+    return any(f'"{key}' in conditions for key in _OBJECT_KEYS)
 
 
 def _error(request: AccessRequest, decision: Decision) -> AccessDenied:
