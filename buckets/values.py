@@ -43,6 +43,7 @@ class BucketView:
     revision: int
     legacy_acls: bool = False
     drive_group: str = ""  # that the tenant is pinned to
+    suspended: bool = False  # its tenant
     has_quota: bool = False  # its own or its tenant's
     rate_limit: int | None = None
     storage_classes: Classes = field(default_factory=lambda: BUILT_IN)
@@ -87,6 +88,7 @@ class BucketView:
             drive_group=owner.drive_group,
             has_quota=any(quota is not None for quota in quotas),
             rate_limit=bucket.rate_limit,
+            suspended=owner.suspended,
             storage_classes=with_built_in(statements.one(f"SELECT {REGISTERED}")),
         )
 

@@ -35,6 +35,9 @@ class TrustedProxies:
         self._networks = [ip_network(network) for network in networks]
         self._classify = lru_cache(maxsize=4096)(self._classify_uncached)
 
+    def is_trusted(self, peer: str) -> bool:
+        return self._classify(peer)[1]
+
     def resolve(self, peer: str, scheme: str, forwarded_for: str, proto: str) -> tuple[str, str]:
         """The client's address and scheme, given those of the connection and the two headers."""
         if not self._classify(peer)[1]:
@@ -76,6 +79,8 @@ def behind_proxies(
                 peer, scope.get("scheme", "http"), _joined(headers, _FOR), _joined(headers, _PROTO)
             )
             scope = scope | {"scheme": scheme}
+            if proxies.is_trusted(peer):
+                scope["tls_version"] = None  # it is the proxy's, not the client's
             if client != peer:
                 scope["client"] = (client, 0)
             if strip_headers:

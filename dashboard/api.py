@@ -17,7 +17,7 @@ from django.utils.http import urlencode
 from core.names import new_id
 from core.request_context import RequestContext, acting_as
 from rest.router import PREFIX
-from rest.views import TENANT_HEADER
+from rest.views import TENANT_HEADER, TLS_VERSION
 from tenants.roles import Identity
 
 # What policy conditions and absolute URLs depend on.
@@ -28,6 +28,7 @@ _INHERITED = (
     "HTTP_HOST",
     "HTTP_REFERER",
     "HTTP_USER_AGENT",
+    TLS_VERSION,
 )
 
 

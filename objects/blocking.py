@@ -1,7 +1,6 @@
 """The object `Store` for blocking code: jobs, commands and Django views.
 
-found = blocking.call(authorize, SYSTEM.key_id, "s3:DeleteObject", "photos", "old.jpg")
-blocking.call(delete.delete, found, "old.jpg", None, UNCONDITIONAL)
+blocking.call(delete.delete, system(), "photos", "old.jpg")
 """
 
 from __future__ import annotations

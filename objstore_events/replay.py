@@ -12,6 +12,9 @@ from core.errors import CursorExpired, InvalidArgument
 from journal import feed
 from journal.changes import ObjectChange
 from journal.format import Place
+from objects.access.listings import authorize_listing
+from objects.access.requester import Requester
+from objects.store import Store
 from objstore_django import statements
 from objstore_events import records
 
@@ -31,8 +34,13 @@ class EventPage:
     has_more: bool
 
 
-def read(bucket: BucketView, cursor: str, limit: int) -> EventPage:
+async def read(store: Store, who: Requester, name: str, cursor: str, limit: int) -> EventPage:
     """An empty cursor starts at the oldest change that is kept, and `now` at the present."""
+    _, bucket = await authorize_listing(store, who, "ListEvents", name)
+    return await store.ask(_page, bucket, cursor, limit)
+
+
+def _page(bucket: BucketView, cursor: str, limit: int) -> EventPage:
     lineage = statements.one("SELECT left(lineage::text, 8) FROM journal_state") or ""
     changes, end, has_more = feed.scan(
         _position(cursor, lineage), records.KINDS, _SCAN_ROWS, bucket.id

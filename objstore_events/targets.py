@@ -14,6 +14,7 @@ from urllib3.util import parse_url
 
 from buckets.configuration.notifications import Notifications
 from buckets.models import BucketDocument
+from buckets.values import BucketView
 from core import clock
 from core.errors import (
     ConfigurationError,
@@ -24,8 +25,11 @@ from core.errors import (
     NoSuchEntity,
 )
 from core.settings.redis_url import RedisAddress
-from objects.metadata.found import Found
-from objects.services import buckets
+from objects.access import authorization
+from objects.access.requester import Requester
+from objects.engine import bucket_changes
+from objects.engine.bucket_changes import Precondition
+from objects.store import Store
 from objstore_events import fan_out
 from objstore_events.models import EventTarget
 from objstore_events.senders import SENDERS, Destination, Send, SendFailed
@@ -136,21 +140,29 @@ def send_test(name: str) -> None:
         raise InvalidRequest(f"The test event was not delivered: {error}") from error
 
 
-def configure(found: Found, notifications: Notifications) -> None:
-    """Replace the rules of the authorized bucket."""
-    bucket = found.bucket
-    assert bucket is not None
-    usable = set(usable_by(bucket.canonical_id).values_list("name", flat=True))
-    if unknown := {rule.target for rule in notifications.rules} - usable:
-        raise InvalidArgument(
-            f"No event target named {min(unknown)} is registered for this tenant."
-        )
-    if notifications.rules:
-        buckets.configure(
-            found, replace(notifications, bucket=bucket.name, owner=bucket.canonical_id)
-        )
-    else:
-        buckets.unconfigure(found, Notifications)
+async def configure(
+    store: Store,
+    who: Requester,
+    name: str,
+    notifications: Notifications,
+    precondition: Precondition | None = None,
+) -> BucketView:
+    """Replace a bucket's rules. An empty list removes them."""
+    found = await authorization.authorize(store, who, "PutBucketNotificationConfiguration", name)
+
+    def apply(bucket: BucketView) -> None:
+        usable = set(usable_by(bucket.canonical_id).values_list("name", flat=True))
+        if unknown := {rule.target for rule in notifications.rules} - usable:
+            raise InvalidArgument(
+                f"No event target named {min(unknown)} is registered for this tenant."
+            )
+        if notifications.rules:
+            owned = replace(notifications, bucket=bucket.name, owner=bucket.canonical_id)
+            bucket_changes.configure(found, owned)
+        else:
+            bucket_changes.unconfigure(found, Notifications)
+
+    return await bucket_changes.change(store, found, apply, precondition)
 
 
 def _destination(target: EventTarget) -> Destination:

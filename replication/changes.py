@@ -11,9 +11,9 @@ from buckets.configuration.replication import ReplicationConfiguration, Replicat
 from buckets.values import BucketView
 from core.errors import DeadlineExceeded, NoSuchVersion
 from core.ranges import ByteRange
+from objects.engine.reading import Reading, open_stored, open_version
 from objects.metadata.found import Question
 from objects.models import Version
-from objects.services.versions.read import Reading, open_stored, open_version
 from objects.store import Store
 from objects.values import wire
 from replication import protection

@@ -8,19 +8,19 @@ from typing import Any
 
 import msgspec
 
-from buckets.configuration.acl import BUCKET_OWNER, FULL_CONTROL, GROUPS, OWNER, Acl, Grant
+from buckets.configuration.acl import BUCKET_OWNER, FULL_CONTROL, OWNER, Acl, Grant
 from buckets.configuration.replication import REPLICA
 from buckets.values import BucketView
 from core.db.pools import MISC
 from objects.access.authorization import require_acl_accepted
-from objects.access.request import Overrides
+from objects.access.parameters import Parameters
 from objects.encryption import data_keys
 from objects.metadata.found import Found, Question, VersionView
 from objects.store import Store
 from objects.values import wire
-from objects.values.client import ClientInfo
+from objects.values.client import Client
 from objects.values.draft import Draft
-from objects.values.envelope import SSE_C, EncryptionRequest
+from objects.values.envelope import EncryptionRequest
 from objects.values.lock_state import UNLOCKED, Lock
 from replication import permissions, protection
 from replication.manifest import Manifest
@@ -28,7 +28,6 @@ from replication.permissions import Permission, unless_denied
 
 OWNER_OVERRIDE = Permission("s3:ObjectOwnerOverrideToBucketOwner", needs_allow=False)
 
-_SSE = "s3:x-amz-server-side-encryption"
 _EXISTING = """
     SELECT id, is_null, (%(amended_at)s::timestamptz > coalesce(amended_at, '-infinity')) IS TRUE
       FROM version WHERE id IN (%(identity)s, replica_alias(%(bucket)s, %(identity)s))
@@ -41,7 +40,7 @@ class Writer:
     """The principal and the destination bucket. Nothing has been authorized yet."""
 
     found: Found
-    client: ClientInfo
+    client: Client
     is_import: bool = False
 
     @property
@@ -75,17 +74,16 @@ async def authorize(
             wanted += _for_new(writer, draft)
         elif is_newer:
             wanted += _for_amendment(writer.bucket, old, draft)
-        keys = {
-            **lock.condition_keys(),
-            **_acl_keys(draft.acl),
-            **_encryption_keys(_encryption(store, writer.bucket, manifest, draft, old)),
-            "s3:x-amz-storage-class": (old or draft).storage_class,
-            "s3:versionid": old.wire_id if old else None,
-        }
-        wanted = [replace(one, overrides=keys, tags=draft.tags, version=old) for one in wanted]
+        parameters = replace(
+            Parameters.of_draft(draft),
+            lock=lock,
+            encryption=_encryption(store, writer.bucket, manifest, draft, old),
+            storage_class=(old or draft).storage_class,
+            version_id=old.wire_id if old else None,
+        )
+        wanted = [replace(one, parameters=parameters, version=old) for one in wanted]
     permissions.require(writer.found, writer.client, key, wanted)
-    if draft.acl is not None:
-        require_acl_accepted(writer.found, Acl.loads(draft.acl))
+    require_acl_accepted(writer.found, draft.acl)
     return None if old is None else [old.tags, old.acl]
 
 
@@ -153,20 +151,6 @@ def _shared(bucket: BucketView, acl: str | None) -> set[Grant]:
     return {grant for grant in _grants(acl) if grant.grantee not in owners}
 
 
-def _acl_keys(stored: str | None) -> Overrides:
-    """The values of the headers that would set this ACL."""
-    if stored is None:
-        return {}
-    acl = Acl.loads(stored)
-    if acl.canned:
-        return {"s3:x-amz-acl": acl.canned}
-    grantees: dict[str, list[str]] = {}
-    for grantee, permission in acl.grants:
-        name = f"s3:x-amz-grant-{permission.lower().replace('_', '-')}"
-        grantees.setdefault(name, []).append(f"{'uri' if grantee in GROUPS else 'id'}={grantee}")
-    return {name: ", ".join(listed) for name, listed in grantees.items()}
-
-
 def _encryption(
     store: Store, bucket: BucketView, manifest: Manifest, draft: Draft, old: VersionView | None
 ) -> EncryptionRequest | None:
@@ -175,11 +159,3 @@ def _encryption(
     if envelope is not None:
         return envelope.as_request()
     return None if old else data_keys.choose(store, bucket, draft.encryption)
-
-
-def _encryption_keys(encryption: EncryptionRequest | None) -> Overrides:
-    if encryption is None:
-        return {}
-    if encryption.mode == SSE_C:
-        return {f"{_SSE}-customer-algorithm": "AES256"}
-    return {_SSE: encryption.mode, f"{_SSE}-aws-kms-key-id": encryption.key_id}

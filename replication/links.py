@@ -18,9 +18,10 @@ from jobs.catalogue import REPLICATION_VERIFY
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects.access import authorization
-from objects.access.requester import Requester, authorize_listing
-from objects.metadata.found import Found
-from objects.services.buckets import actor_of
+from objects.access.listings import authorize_listing
+from objects.access.parameters import NO_PARAMETERS
+from objects.access.requester import Requester
+from objects.engine.bucket_changes import actor_of
 from objects.store import Store
 from replication import backlog
 from replication.models import Link, Remote, Transfer
@@ -28,18 +29,19 @@ from replication.principal import delegation_of
 from tenants import audit
 from tenants.iam import delegating
 
-_LIST = "s3:ListBucketVersions"
-
 
 async def of_bucket(store: Store, who: Requester, bucket_name: str) -> QuerySet[Link]:
     """The bucket's links, for `describe` and `failures`."""
-    _, bucket = await _authorize(store, who, "s3:GetReplicationConfiguration", bucket_name)
+    _, bucket = await authorize_listing(store, who, "GetReplicationStatus", bucket_name)
     rules, unlistable = bucket.configuration.get(ReplicationConfiguration), []
     for arn in rules.destinations if rules else ():
         remote_name, name = parse_destination(arn)
         if remote_name is None:
             found = await authorization.look_up(store, who.credential, name)
-            if not (found.bucket and authorization.explain(found, who.client, _LIST).allowed):
+            if not (
+                found.bucket
+                and authorization.allows(found, who, "ListObjectVersions", None, NO_PARAMETERS)
+            ):
                 unlistable.append(arn)
     hides_findings = ExpressionWrapper(Q(destination__in=unlistable), BooleanField())
     return all_links().filter(bucket_id=bucket.id).annotate(hides_findings=hides_findings)
@@ -49,7 +51,7 @@ async def verify_bucket(
     store: Store, who: Requester, bucket_name: str, *, repair: bool, everything: bool
 ) -> list[Job]:
     """`verify` each of the bucket's links."""
-    found, bucket = await _authorize(store, who, "s3:PutReplicationConfiguration", bucket_name)
+    found, bucket = await authorize_listing(store, who, "VerifyReplication", bucket_name)
 
     def queue() -> list[Job]:
         return [
@@ -58,15 +60,6 @@ async def verify_bucket(
         ]
 
     return await store.control(queue)
-
-
-async def _authorize(
-    store: Store, who: Requester, action: str, bucket_name: str
-) -> tuple[Found, BucketView]:
-    """Reports and failures name keys, so they need the right to list as well."""
-    found, bucket = await authorize_listing(store, who, _LIST, bucket_name, "")
-    authorization.require(found, who.client, action)
-    return found, bucket
 
 
 def remote_of(bucket: BucketView, arn: str) -> Remote | None:

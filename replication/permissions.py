@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable
 from copy import copy
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from buckets.values import BucketView
 from core.errors import AccessDenied, NoSuchBucket
+from objects.access.authorization import check_now_and_at_commit
 from objects.access.evaluator import evaluate
+from objects.access.operations import OPERATIONS
+from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest, Overrides
 from objects.metadata.found import Found, VersionView
-from objects.values.client import ClientInfo
+from objects.values.client import Client, ClientInfo
 from tenants.access import ALLOW_ALL
 from tenants.policy.parser import compile_policy
 from tenants.policy.statements import Decision, Policy, Statement
@@ -28,6 +31,7 @@ _OBJECT_KEYS = (
     "aws:tagkeys",
     "s3:existingobjecttag/",
     "s3:object-lock-",
+    "s3:objectcreationoperation",
     "s3:requestobjecttag",
     "s3:versionid",
     "s3:x-amz-",
@@ -41,7 +45,9 @@ class Permission:
     action: str
     needs_allow: bool = True
     overrides: Overrides | None = None
-    tags: Mapping[str, str] = field(default_factory=dict)
+    # The row of `objects.access.operations` whose condition keys `parameters` has.
+    operation: str = "ReplicateObject"
+    parameters: Parameters | None = None
     version: VersionView | None = None
 
 
@@ -50,7 +56,7 @@ def unless_denied(*actions: str) -> list[Permission]:
 
 
 def require(
-    found: Found, client: ClientInfo, key: str | None, permissions: Iterable[Permission]
+    found: Found, client: Client, key: str | None, permissions: Iterable[Permission]
 ) -> None:
     """Raise `AccessDenied` unless the caller has them all, now and at commit.
 
@@ -63,12 +69,12 @@ def require(
             raise NoSuchBucket(bucket_name=fresh.question.bucket)
         require_of(fresh.caller, client, fresh.bucket, key, wanted)
 
-    check_until_commit(found, check)
+    check_now_and_at_commit(found, check)
 
 
 def require_of(
     caller: Caller | None,
-    client: ClientInfo,
+    client: Client,
     bucket: BucketView,
     key: str | None,
     permissions: Iterable[Permission],
@@ -82,7 +88,7 @@ def require_of(
 
 def require_for_prefix(
     caller: Caller | None,
-    client: ClientInfo,
+    client: Client,
     bucket: BucketView,
     prefix: str,
     permissions: Iterable[Permission],
@@ -95,22 +101,9 @@ def require_for_prefix(
             raise _error(request, decision)
 
 
-def check_until_commit(found: Found, check: Callable[[Found], None]) -> None:
-    """Run a check now, and again if the bucket changes before the commit."""
-    check(found)
-    earlier = found.check
-
-    def both(fresh: Found) -> None:
-        if earlier is not None:
-            earlier(fresh)
-        check(fresh)
-
-    found.check = both
-
-
 def _request(
     caller: Caller | None,
-    client: ClientInfo,
+    client: Client,
     bucket: BucketView,
     key: str | None,
     permission: Permission,
@@ -125,7 +118,8 @@ def _request(
         bucket,
         key,
         version=permission.version,
-        tags=permission.tags,
+        operation=None if permission.parameters is None else OPERATIONS[permission.operation],
+        parameters=permission.parameters or NO_PARAMETERS,
         overrides=permission.overrides,
     )
 

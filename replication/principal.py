@@ -6,10 +6,10 @@ from buckets.configuration.replication import ReplicationConfiguration
 from buckets.values import BucketView
 from core import clock
 from core.errors import AccessDenied, NoSuchBucket
+from objects.access.authorization import check_now_and_at_commit
 from objects.metadata.found import Found, Question
 from objects.store import Store
 from replication.models import Link
-from replication.permissions import check_until_commit
 from tenants.delegation import Delegation
 from tenants.iam import delegating
 from tenants.principal import Caller
@@ -55,7 +55,7 @@ class Principal:
         found = await store.look(Question(None, bucket.name, key, version, key is not None))
         if found.bucket is None or found.bucket.id != bucket.id:
             raise NoSuchBucket(bucket_name=bucket.name)
-        check_until_commit(found, self._identify)
+        check_now_and_at_commit(found, self._identify)
         return found
 
     def _identify(self, found: Found) -> None:

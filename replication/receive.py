@@ -15,10 +15,10 @@ from core.errors import InvalidArgument, InvalidBucketState, RequestTimeTooSkewe
 from core.io.streams import Body
 from core.names import is_hex
 from objects.encryption import data_keys
+from objects.engine.writing import commit_taken, described, take_version
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
 from objects.metadata.outcomes import refusal
-from objects.services.versions.write import commit_taken, described, take_version
 from objects.store import Store
 from objects.values.draft import Draft
 from objects.values.validation import STORED_HEADERS, check_object

@@ -12,10 +12,10 @@ from buckets.values import BucketView
 from core.errors import InvalidArgument, InvalidRequest
 from objects.access import authorization
 from objects.access.requester import Requester
+from objects.engine import bucket_changes
 from objects.metadata.found import Found
-from objects.services import buckets
 from objects.store import Store
-from objects.values.client import ClientInfo
+from objects.values.client import Client
 from replication import backlog, claims, links, permissions, source_access
 from replication.destination_access import OWNER_OVERRIDE
 from replication.models import Link
@@ -34,7 +34,7 @@ _SESSION_NAME = "s3-replication"
 
 async def get(store: Store, who: Requester, bucket_name: str) -> ReplicationConfiguration | None:
     """The rules, if the bucket has any."""
-    found = await _authorize(store, who, "s3:GetReplicationConfiguration", bucket_name)
+    found = await authorization.authorize(store, who, "GetBucketReplication", bucket_name)
     assert found.bucket is not None
     return found.bucket.configuration.get(ReplicationConfiguration)
 
@@ -50,7 +50,7 @@ async def put(
 
     A destination that is no longer named loses its backlog.
     """
-    found = await _authorize(store, who, "s3:PutReplicationConfiguration", bucket_name)
+    found = await authorization.authorize(store, who, "PutBucketReplication", bucket_name)
     await store.control(_replace, found, who.client, rules, precondition)
 
 
@@ -58,34 +58,28 @@ async def delete(
     store: Store, who: Requester, bucket_name: str, precondition: Precondition | None = None
 ) -> None:
     """Remove the rules and their backlog."""
-    found = await _authorize(store, who, "s3:PutReplicationConfiguration", bucket_name)
+    found = await authorization.authorize(store, who, "DeleteBucketReplication", bucket_name)
     await store.control(_replace, found, who.client, None, precondition)
-
-
-async def _authorize(store: Store, who: Requester, action: str, bucket_name: str) -> Found:
-    found = await authorization.look_up(store, who.credential, bucket_name)
-    authorization.require(found, who.client, action)
-    return found
 
 
 def _replace(
     found: Found,
-    client: ClientInfo,
+    client: Client,
     rules: ReplicationConfiguration | None,
     precondition: Precondition | None,
 ) -> None:
-    with buckets.changing(found) as bucket:
+    with bucket_changes.changing(found) as bucket:
         before = bucket.configuration.get(ReplicationConfiguration)
         if precondition is not None:
             precondition(before)
         if rules is None:
             backlog.lock()
-            buckets.unconfigure(found, ReplicationConfiguration)
+            bucket_changes.unconfigure(found, ReplicationConfiguration)
         else:
             run_as = _delegation(found.caller, client, bucket, rules.role)
             _check(delegating.load(run_as), bucket, rules)
             backlog.start()
-            buckets.configure(found, replace(rules, run_as=run_as))
+            bucket_changes.configure(found, replace(rules, run_as=run_as))
         wanted = rules.destinations if rules else set()
         present = Link.objects.filter(bucket_id=bucket.id)
         removed, _ = present.exclude(destination__in=wanted).delete()
@@ -100,7 +94,7 @@ def _replace(
 
 
 def _delegation(
-    caller: Caller | None, client: ClientInfo, bucket: BucketView, role_arn: str
+    caller: Caller | None, client: Client, bucket: BucketView, role_arn: str
 ) -> Delegation:
     if caller is SYSTEM:
         caller = delegating.load(delegating.of_root(bucket.tenant_id))

@@ -19,15 +19,15 @@ from core.errors import BadDigest, NoSuchKey, NoSuchUpload
 from core.io.streams import EMPTY, Body
 from core.names import new_id
 from objects.encryption import data_keys
+from objects.engine import parts
+from objects.engine.quotas import check_room
+from objects.engine.reading import read_located
+from objects.engine.writing import commit_taken
 from objects.metadata import queries
 from objects.metadata.commits import Row
 from objects.metadata.found import locations_of
 from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
-from objects.services.multipart_uploads import multipart
-from objects.services.versions.quotas import check_room
-from objects.services.versions.read import read_located
-from objects.services.versions.write import commit_taken
 from objects.store import Store
 from objects.values import chunks
 from objects.values.draft import Draft
@@ -106,7 +106,7 @@ class Staging:
 
     async def load(self) -> None:
         lanes, where = self._store.lanes, (self._bucket.id, self._key)
-        row = await lanes.fetch_one(MISC, _FIND, (*where, multipart.STAGED_HEADER, self._name))
+        row = await lanes.fetch_one(MISC, _FIND, (*where, parts.STAGED_HEADER, self._name))
         self._upload = await queries.upload(lanes, row[0], *where) if row else None
         self._pieces = await lanes.fetch(MISC, _PIECES, (row[0], f"%{_ETAG_SUFFIX}")) if row else []
 
@@ -137,7 +137,7 @@ class Staging:
         """Drop what has arrived."""
         if self._upload is not None:
             with suppress(NoSuchUpload):
-                await multipart.abort(self._store, self._found, self._key, self._upload.upload_id)
+                await parts.abort(self._store, self._found, self._key, self._upload.upload_id)
 
     async def _begin(self, version: Row, draft: Draft) -> Upload:
         store, bucket, envelope = self._store, self._bucket, None
@@ -148,7 +148,7 @@ class Staging:
         kept = ("bucket_id", "key", "storage_class", "storage_policy")
         body: dict[str, Any] = {name: version.body[name] for name in kept} | {
             "id": new_id(),
-            "headers": {multipart.STAGED_HEADER: self._name},
+            "headers": {parts.STAGED_HEADER: self._name},
             "metadata": {},
             "tags": {},
             "lock_hold": False,
@@ -178,7 +178,7 @@ class Staging:
             name=part_id,
             encryptor=encryptor,
         )
-        row = multipart.part_row(
+        row = parts.part_row(
             self._found,
             upload,
             part_id,

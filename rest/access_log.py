@@ -12,9 +12,10 @@ from buckets.values import BucketView
 from core.errors import StoreError
 from core.names import is_bucket_name
 from objects import blocking
+from objects.access.requester import Requester
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
-from objects.services.access_logs import delivery
+from objects.services.access_logs import delivery, recording
 from objects.store import Store
 from rest import problems
 
@@ -27,9 +28,16 @@ class LoggedRequest:
     def __init__(self, view: Any) -> None:
         self._view = view
         self._began = monotonic()
-        # Set by a view that has looked the bucket up anyway, or whose route does not name it.
-        self.bucket: BucketView | None = None
+        self.who: Requester | None = None
+        # Set by a view whose route does not name them.
+        self.bucket_name: str | None = view.kwargs.get("bucket")
         self.key: str | None = view.kwargs.get("key")
+
+    @property
+    def bucket(self) -> BucketView | None:
+        """The bucket, if a service has looked it up anyway."""
+        seen = self.who.bucket if self.who else None
+        return seen if seen is not None and seen.name == self.bucket_name else None
 
     def finish(self, outcome: Outcome) -> None:
         """From the request's thread."""
@@ -41,9 +49,9 @@ class LoggedRequest:
         bucket = self.bucket
         if bucket is None and self._may_be_logged:
             with suppress(StoreError):  # the log must not fail the request
-                bucket = (await store.look(Question(None, self._view.kwargs["bucket"]))).bucket
+                bucket = (await store.look(Question(None, self.bucket_name))).bucket
         if bucket is not None and delivery.is_logged(bucket):
-            delivery.add(store, bucket, self._record(outcome))
+            recording.add_request(store, bucket, self._view.client(), self._record(outcome))
 
     @property
     def _may_be_logged(self) -> bool:
@@ -51,7 +59,7 @@ class LoggedRequest:
         if self.bucket is not None:
             return delivery.is_logged(self.bucket)
         is_known = self._view.context.principal != "anonymous"
-        return is_known and is_bucket_name(self._view.kwargs.get("bucket", ""))
+        return is_known and is_bucket_name(self.bucket_name or "")
 
     def _record(self, outcome: Outcome) -> Record:
         view, request = self._view, self._view.request
@@ -65,7 +73,6 @@ class LoggedRequest:
             operation=f"API.{request.method}.{view.resource_name().upper()}",
             status=status,
             request_id=view.context.request_id,
-            peer=view.context.source_address,
             requester=view.context.principal,
             key=self.key,
             method=request.method,
@@ -73,8 +80,5 @@ class LoggedRequest:
             error_code=code,
             bytes_sent=int(sent or 0),
             duration_s=monotonic() - self._began,
-            referer=request.headers.get("referer"),
-            user_agent=request.headers.get("user-agent"),
             version_id=request.GET.get("versionId"),
-            host=request.headers.get("host"),
         )

@@ -38,11 +38,6 @@ def parse_acl(given: Mapping[str, Any], *, of_object: bool = False) -> Acl:
     )
 
 
-def acl_headers(given: Mapping[str, Any]) -> dict[str, str]:
-    """The request as policy conditions know it."""
-    return {"x-amz-acl": given["canned"]} if "canned" in given else {}
-
-
 def render_acl(acl: AclDescription) -> dict[str, Any]:
     grants = [
         {

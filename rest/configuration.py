@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,17 +12,16 @@ from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from buckets import control
 from buckets.configuration.bucket import D
+from buckets.configuration.document import Document
 from buckets.values import BucketView
 from core.errors import NoSuchConfiguration, PreconditionFailed
-from objects.metadata.found import Found
-from objects.services import buckets
-from objects.values.client import Client
+from objects.access.requester import Requester
+from objects.services import admission, buckets
 from objects.values.conditions import names
 from rest.router import route
 from rest.serializers import Shape
-from rest.views import DataView
+from rest.views import DataView, call
 
 Json = dict[str, Any]
 
@@ -33,18 +32,33 @@ CONDITIONS = [
 
 
 @dataclass(frozen=True)
+class Change:
+    """A request to change a part. Its precondition holds the request's If-Match headers."""
+
+    who: Requester
+    bucket: str
+    precondition: buckets.Precondition
+
+    def configure(self, document: Document) -> BucketView:
+        return call(buckets.configure, self.who, self.bucket, document, self.precondition)
+
+    def unconfigure(self, kind: type[Document]) -> BucketView:
+        return call(buckets.unconfigure, self.who, self.bucket, kind, self.precondition)
+
+
+@dataclass(frozen=True)
 class Storage:
-    """How a part is read (None if it is not set), and changed under the bucket's lock."""
+    """How a part is rendered (None if it is not set), and which services change it."""
 
     read: Callable[[BucketView], Json | None]
-    write: Callable[[Found, BucketView, Json], None]
-    remove: Callable[[Found], None] | None = None
+    write: Callable[[Change, Json], BucketView]
+    remove: Callable[[Change], BucketView] | None = None
 
 
 def document(
-    kind: type[D], parse: Callable[[Json, BucketView], D], render: Callable[[D], Json]
+    kind: type[D], parse: Callable[[Json, str], D], render: Callable[[D], Json]
 ) -> Storage:
-    """A part that is stored as one `Document`."""
+    """A part that is stored as one `Document`. `parse` also takes the bucket's name."""
 
     def read(bucket: BucketView) -> Json | None:
         stored = bucket.configuration.get(kind)
@@ -52,8 +66,8 @@ def document(
 
     return Storage(
         read,
-        lambda found, bucket, given: buckets.configure(found, parse(given, bucket)),
-        lambda found: buckets.unconfigure(found, kind),
+        lambda change, given: change.configure(parse(given, change.bucket)),
+        lambda change: change.unconfigure(kind),
     )
 
 
@@ -61,35 +75,26 @@ def part(
     name: str,
     shape: type[Shape],
     storage: Storage,
-    get_action: str,
-    put_action: str,
+    read_operation: str,
     *,
-    delete_action: str | None = None,
-    headers: Callable[[Json], Mapping[str, str]] = lambda _: {},
-    check: Callable[[Found, Client, BucketView, Json], None] = lambda *_: None,
     change_role: str | None = None,
 ) -> None:
-    """Serve `buckets/{bucket}/NAME`. `headers` gives the S3 headers that a body stands for."""
+    """Serve `buckets/{bucket}/NAME`. A GET is the S3 operation `read_operation`."""
 
     class View(DataView):
         @extend_schema(responses=shape)
         def get(self, request: Request, bucket: str) -> Response:
             """Read this part of the configuration, with its ETag."""
-            found = self.authorize(get_action, bucket)
-            assert found.bucket is not None
-            return response_with_etag(storage.read(found.bucket))
+            current = call(buckets.get, self.requester, bucket, read_operation)
+            return response_with_etag(storage.read(current))
 
         @extend_schema(request=shape, responses=shape, parameters=CONDITIONS)
         def put(self, request: Request, bucket: str) -> Response:
             """Replace this part of the configuration."""
-            given = self.body(shape)
-            client = self.client(headers=headers(given))
-            found = self.authorize(put_action, bucket, client=client, tags=given.get("tags"))
-            with buckets.changing(found) as current:
-                check_conditions(request, storage.read(current))
-                check(found, client, current, given)
-                storage.write(found, current, given)
-                return response_with_etag(storage.read(control.get(bucket)))
+            given, operation = self.body(shape), read_operation.replace("Get", "Put")
+            call(admission.refuse_early, self.requester, operation, bucket)
+            changed = storage.write(self.change(bucket), given)
+            return response_with_etag(storage.read(changed))
 
         if storage.remove is not None:
 
@@ -97,11 +102,14 @@ def part(
             def delete(self, request: Request, bucket: str) -> Response:
                 """Remove this part of the configuration."""
                 assert storage.remove is not None
-                found = self.authorize(delete_action or put_action, bucket)
-                with buckets.changing(found) as current:
-                    check_conditions(request, storage.read(current))
-                    storage.remove(found)
+                storage.remove(self.change(bucket))
                 return Response(status=204)
+
+        def change(self, bucket: str) -> Change:
+            def precondition(current: BucketView) -> None:
+                check_conditions(self.request, storage.read(current))
+
+            return Change(self.requester, bucket, precondition)
 
     View.__name__ = f"Bucket{name.title().replace('-', '')}View"
     View.change_role = change_role

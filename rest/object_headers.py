@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from buckets.configuration.acl import Acl
 from core.errors import InvalidArgument
 from objects.metadata.found import VersionView
+from objects.services.versions.read import Readable
 from objects.values import encryption_headers as sse
 from objects.values import lock_state as lock
 from objects.values.client import Client
@@ -54,6 +55,7 @@ def draft_of(headers: Mapping[str, str], client: Client) -> Draft:
         },
         tags=parse_tagging_header(headers.get("x-amz-tagging", "")),
         storage_class=headers.get("x-amz-storage-class", "STANDARD"),
+        is_class_named="x-amz-storage-class" in headers,
         acl=None if acl is None else Acl.from_canned(acl, of_object=True).dumps(),
         content_md5=content_md5(headers),
         encryption=sse.parse_request(client),
@@ -74,19 +76,21 @@ def cache_headers(version: VersionView) -> dict[str, str]:
     }
 
 
-def describe(version: VersionView) -> dict[str, str]:
-    restore = version.tiering.restore_header
+def describe(readable: Readable) -> dict[str, str]:
+    """S3's headers, with those that it leaves out when they have their default."""
+    version = readable.version
     return {
-        "content-type": "application/octet-stream",
-        **version.headers,
-        **{_METADATA + name: value for name, value in version.metadata.items()},
+        **({} if version.tags else {"x-amz-tagging-count": "0"}),
+        **readable.headers(),
         **cache_headers(version),
         **_SANDBOX,
-        **({"x-amz-replication-status": version.replication} if version.replication else {}),
-        **({"x-amz-restore": restore} if restore else {}),
-        "accept-ranges": "bytes",
+        "content-type": version.headers.get("content-type", "application/octet-stream"),
         "content-length": str(version.size),
         "x-amz-version-id": version.wire_id,
         "x-amz-storage-class": version.storage_class,
-        "x-amz-tagging-count": str(len(version.tags)),
     }
+
+
+def bypasses_governance(options: Mapping[str, str]) -> bool:
+    """Whether the request asks to bypass governance retention."""
+    return options.get(lock.BYPASS, "").lower() == "true"

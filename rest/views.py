@@ -23,14 +23,14 @@ from core.config import config
 from core.errors import InvalidURI
 from core.io.progress import StallWatchdog
 from core.names import new_id
+from core.observability import metrics
 from core.request_context import RequestContext, acting_as
 from objects import blocking
-from objects.access import authorization
 from objects.access.requester import Requester
-from objects.metadata.found import Found
+from objects.services import admission
 from objects.store import Store
 from objects.values.client import ClientInfo
-from rest import problems, rate_limits
+from rest import problems
 from rest.access_log import LoggedRequest, Outcome
 from rest.authentication import BearerAuthentication, ConsoleAuthentication
 from rest.parsers import AlwaysJson, BoundedJsonParser
@@ -42,6 +42,8 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 TENANT_HEADER = "X-Objstore-Tenant"
+# Set in the WSGI environment by the console's own server, such as "1.3".
+TLS_VERSION = "objstore.tls_version"
 
 
 def call(
@@ -161,10 +163,10 @@ class ApiView(APIView):
 
 
 class DataView(ApiView):
+    """A view that passes `self.requester` to a service, which authorizes the request."""
+
     role: ClassVar[str | None] = None
     unlimited_methods: ClassVar[tuple[str, ...]] = ()
-    # None if rate limits do not apply to the request.
-    _counted_buckets: set[UUID | None] | None = None
 
     def setup(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
         super().setup(request, *args, **kwargs)
@@ -174,72 +176,28 @@ class DataView(ApiView):
         super().initial(request, *args, **kwargs)
         # A page makes many calls in process, and must stay usable at any limit.
         if self.context.origin == "rest" and request.method not in self.unlimited_methods:
-            bucket = self.kwargs.get("bucket")
-            counted = call(rate_limits.admit, self.credential, bucket, self.client())
-            self._counted_buckets = {counted}
-
-    def count_against(self, found: Found) -> None:
-        """Apply the rate limit of a bucket that the request may use, unless that has been done."""
-        bucket, counted = found.bucket, self._counted_buckets
-        if bucket and bucket.rate_limit and counted is not None and bucket.id not in counted:
-            counted.add(bucket.id)
-            call(lambda store: store.limiter.admit_to_bucket(self.credential, bucket))
+            call(admission.admit, self.requester, self.kwargs.get("bucket"))
+            metrics.rate_accepted.add()
 
     def finished(self, outcome: Outcome) -> None:
         if not getattr(outcome, "is_pending", False):
             self.logged.finish(outcome)
 
     @cached_property
-    def credential(self) -> str:
-        return self.identity.credential(self.chosen_tenant)
-
-    @cached_property
     def requester(self) -> Requester:
-        return Requester(self.credential, self.client())
+        credential = self.identity.credential(self.chosen_tenant)
+        who = Requester(credential, self.client(), is_operator=self.identity.is_operator)
+        self.logged.who = who
+        return who
 
-    def client(
-        self, *, headers: Mapping[str, str] | None = None, query: Mapping[str, str] | None = None
-    ) -> ClientInfo:
-        """The request as policy conditions see it.
-
-        Pass, under S3's names, only the headers and parameters that the view acts on. Otherwise
-        a client could satisfy a condition with a header that has no effect.
-        """
+    def client(self, headers: Mapping[str, str] | None = None) -> ClientInfo:
+        """The request's connection. `headers` adds those that the view wants parsed."""
         sent = self.request.headers
-        common = {name: sent[name] for name in ("referer", "user-agent") if name in sent}
+        common = {name: sent[name] for name in ("host", "referer", "user-agent") if name in sent}
         return ClientInfo(
             peer=self.context.source_address,
             secure=self.request.is_secure(),
+            tls_version=self.request.META.get(TLS_VERSION),
             auth_type="REST-HEADER",
             headers={**common, **(headers or {})},
-            query=dict(query or {}),
         )
-
-    def authorize(
-        self,
-        action: str,
-        bucket: str | None,
-        key: str | None = None,
-        *,
-        version_id: str | None = None,
-        wants_version: bool = False,
-        client: ClientInfo | None = None,
-        tags: Mapping[str, str] | None = None,
-    ) -> Found:
-        """`objects.access.authorization.authorize` for this request."""
-        found = call(
-            rate_limits.observed(authorization.authorize),
-            self.credential,
-            action,
-            bucket,
-            key,
-            version_id=version_id,
-            wants_version=wants_version,
-            client=client or self.client(),
-            tags=tags,
-        )
-        if bucket == self.kwargs.get("bucket"):
-            self.logged.bucket = found.bucket
-        if action != "s3:CreateBucket":
-            self.count_against(found)
-        return found

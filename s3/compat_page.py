@@ -2,6 +2,7 @@
 `python manage.py s3_compatibility > docs/s3-compatibility.md`.
 """
 
+from objects.access.operations import OPERATIONS
 from s3.handlers.absent import StandIn
 from s3.operations import TABLE, is_implemented
 from s3.wire import Operation
@@ -137,5 +138,8 @@ def _line(row: Operation, path: str) -> str:
     query = f"?{'&'.join(row.query)}" if row.query else ""
     header = f" with `{row.header}`" if row.header else ""
     answer = row.handler.says if isinstance(row.handler, StandIn) else "served"
-    action = f"`{row.action}`" if row.action else "-"
+    needs = OPERATIONS[row.name].needs if row.name in OPERATIONS else ()
+    names = [("versionId" in row.query and one.versioned) or one.action for one in needs]
+    always = [name for name, one in zip(names, needs, strict=True) if one.when is None]
+    action = ", ".join(f"`{name}`" for name in always) or "-"
     return f"| {row.name} | `{row.method} {path}{query}`{header} | {action} | {answer} |"

@@ -363,7 +363,6 @@ _UNMATCHED = Operation(
     query=(),
     optional=(),
     header="",
-    action="",
     wants_version=False,
     body="none",
     handler=absent.not_implemented,
@@ -396,7 +395,8 @@ def _new_call(scope: Scope, request_id: str) -> Call:
     call.query = {}
     call.bucket = call.key = call.caller = call.signature = None
     call.operation = _UNMATCHED
-    call.auth_type = call.signature_version = None
+    call.auth_type = call.signature_version = call.signature_age_ms = call.payload_hash = None
+    call.tls_version = scope.get("tls_version")
     call.host = ""
     call.body = EMPTY
     call.bytes_in = call.bytes_out = 0

@@ -10,7 +10,7 @@ A handler is called only with an authenticated, looked-up call; it returns a `Re
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
@@ -18,6 +18,7 @@ from core.errors import InvalidRequest
 from core.io.streams import Body
 
 if TYPE_CHECKING:
+    from objects.access.requester import Requester
     from objects.metadata.found import Found
 
 Header = tuple[bytes, bytes]
@@ -47,6 +48,7 @@ class Call:
     - `bucket`, `key`: decoded text, None when the path names none. `raw_path` is what was signed.
     - `found`: answer of the one look-up; `caller` is `found.caller`, never None in a handler unless
       the operation allows anonymous callers.
+    - `who`: what a handler passes to its service, which authorizes it.
     - `body`: reads the request's payload, decoded and verified; `Whole` when it was small.
     - `payload_sha256`: hex digest the payload must have, or None when the client signed none.
     """
@@ -64,6 +66,7 @@ class Call:
         "key",
         "method",
         "operation",
+        "payload_hash",
         "payload_sha256",
         "peer",
         "query",
@@ -73,8 +76,11 @@ class Call:
         "request_id",
         "secure",
         "signature",
+        "signature_age_ms",
         "signature_version",
         "started",
+        "tls_version",
+        "who",
     )
 
     method: str
@@ -88,6 +94,7 @@ class Call:
     key: str | None
     operation: Operation
     found: Found
+    who: Requester
     caller: Any
     body: Body
     payload_sha256: str | None
@@ -95,6 +102,9 @@ class Call:
     signature: Any
     auth_type: str | None
     signature_version: str | None
+    signature_age_ms: int | None
+    payload_hash: str | None
+    tls_version: str | None
     peer: str
     secure: bool
     started: float
@@ -148,7 +158,6 @@ class Operation:
     query: tuple[str, ...]
     optional: tuple[str, ...]
     header: str
-    action: str
     wants_version: bool
     body: BodyKind
     handler: Handler
@@ -163,6 +172,14 @@ def header(name: bytes, value: str) -> Header:
     except UnicodeEncodeError:
         raw = value.encode("utf-8")
     return name, check_value(raw)
+
+
+def encoded_headers(headers: Mapping[str, str]) -> list[Header]:
+    """`header` for each of them, but faster."""
+    text = "".join(headers.values())
+    if text.isascii() and text.isprintable():
+        return [(name.encode("latin-1"), value.encode()) for name, value in headers.items()]
+    return [header(name.encode("latin-1"), value) for name, value in headers.items()]
 
 
 def check_value(raw: bytes) -> bytes:

@@ -132,16 +132,6 @@ class Caller:
     def is_role(self) -> bool:
         return self.session is not None and self.session.name is not None
 
-    def may_sign(self, now: float) -> bool:
-        """Whether the key counts at all at that time (seconds since 1970): enabled, not expired,
-        nobody above it suspended.
-        """
-        return (
-            self.enabled
-            and not self.suspended
-            and (self.expires_at is None or now < self.expires_at.timestamp())
-        )
-
 
 def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequence[str]]:
     """The condition keys that depend on the caller alone."""

@@ -1,1 +1,1 @@
-"""The access evaluator. APIs use it through `objects.access.authorization`."""
+"""The access evaluator. Services use it through `objects.access.authorization`."""

@@ -1,14 +1,15 @@
-"""Authorization for every API.
+"""Authorization, for services. APIs do not call it: they pass a `Requester` to a service.
 
-`authorize` looks up and checks one action, and returns the `Found` that services take. `require`
-and its variants add further actions. All of them are checked again if the credential or the bucket
-changes before the commit.
+`authorize` looks up the caller and the bucket, requires what `objects.access.operations` lists for
+an operation, and returns the `Found` that a commit takes. Every requirement is checked again if the
+credential or the bucket changes before that commit.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import replace
+from collections.abc import Callable
+from functools import partial
+from time import monotonic
 
 from buckets.configuration.acl import Acl
 from core import clock
@@ -20,19 +21,79 @@ from core.errors import (
     NoSuchBucket,
     NoSuchKey,
     NoSuchVersion,
+    StoreError,
 )
 from core.names import check_key
 from objects.access.evaluator import evaluate
+from objects.access.operations import OPERATIONS, Operation
+from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest, Overrides
-from objects.metadata import queries
+from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
 from objects.store import Store
 from objects.values import wire
-from objects.values.client import Client, ClientInfo
-from objects.values.draft import Draft
-from objects.values.lock_state import Lock
+from objects.values.client import Client
 from tenants.policy.statements import Decision
 from tenants.principal import SYSTEM, Caller
+
+Check = Callable[[Found], None]
+
+_CREATE_BUCKET = OPERATIONS["CreateBucket"]
+
+
+async def authorize(
+    store: Store,
+    who: Requester,
+    operation: str,
+    bucket: str | None,
+    key: str | None = None,
+    parameters: Parameters = NO_PARAMETERS,
+) -> Found:
+    """`find`, `require_operation`, and the bucket's rate limit if the request is subject to it."""
+    wants_version = OPERATIONS[operation].reads_version
+    found = await find(store, who, bucket, key, parameters.version_id, wants_version=wants_version)
+    require_operation(found, who, operation, key, parameters)
+    if who.counted is not None and operation != "CreateBucket":
+        await count_against_bucket(store, who, found)
+    return found
+
+
+async def find(
+    store: Store,
+    who: Requester,
+    bucket: str | None,
+    key: str | None = None,
+    version_id: str | None = None,
+    *,
+    wants_version: bool = False,
+) -> Found:
+    """The API's own look-up if it answers this question, or else a new one. Checks no action."""
+    found = who.found
+    if found is not None and (asked := found.question).bucket == bucket:
+        if not wants_version:
+            return found
+        if asked.key == key and asked.version == (version_id and wire.version_id(version_id)):
+            return found
+    if key is not None:
+        check_key(key)
+    started, error = monotonic(), None
+    try:
+        found = await look_up(
+            store,
+            who.credential,
+            bucket,
+            key if wants_version else None,
+            version_id,
+            by_operator=who.is_operator,
+        )
+    except StoreError as failed:
+        error = failed
+        raise
+    finally:
+        if who.counted is not None and who.found is None:
+            store.limiter.adaptive.observe(monotonic() - started, error)
+    who.bucket = who.bucket or found.bucket
+    return found
 
 
 async def look_up(
@@ -41,6 +102,8 @@ async def look_up(
     bucket: str | None,
     key: str | None = None,
     version_id: str | None = None,
+    *,
+    by_operator: bool = False,
 ) -> Found:
     """Find the caller, the bucket and, given a key, its version. Checks no action yet.
 
@@ -55,73 +118,97 @@ async def look_up(
         if is_system:
             fresh.caller = SYSTEM
         elif fresh.caller is not None:
-            check_standing(fresh.caller)
+            check_standing(fresh.caller, by_operator=by_operator)
         elif credential is not None:
             raise InvalidAccessKeyId("The credential is no longer valid.")
 
-    _check_now_and_at_commit(found, check_credential)
+    check_now_and_at_commit(found, check_credential)
     return found
 
 
-async def authorize(
-    store: Store,
-    credential: str | None,
-    action: str,
-    bucket: str | None,
-    key: str | None = None,
-    *,
-    version_id: str | None = None,
-    wants_version: bool = False,
-    client: Client | None = None,
-    tags: Mapping[str, str] | None = None,
-) -> Found:
-    """`look_up`, then `require`. Actions on an existing version need `wants_version`."""
-    if key is not None:
-        check_key(key)
-    found = await look_up(store, credential, bucket, key if wants_version else None, version_id)
-    overrides = {"s3:versionid": version_id}
-    require(found, client or ClientInfo(), action, key, tags=tags, overrides=overrides)
-    return found
+def check_standing(caller: Caller, *, by_operator: bool = False) -> None:
+    """Refuse a credential that is suspended, disabled or expired.
 
-
-def check_standing(caller: Caller) -> None:
-    """Refuse a credential that is suspended, disabled or expired."""
-    if caller.suspended:
+    What an operator may do for a suspended tenant is left to the evaluator.
+    """
+    if caller.suspended and not by_operator:
         raise AccountProblem()
-    if not caller.may_sign(clock.timestamp()):
+    expires_at = caller.expires_at
+    if not caller.enabled or (expires_at and clock.timestamp() >= expires_at.timestamp()):
         if caller.session is not None and caller.enabled:
             raise ExpiredToken()
         raise InvalidAccessKeyId(AWSAccessKeyId=caller.key_id)
 
 
-def access_request(
-    found: Found, client: Client, action: str, key: str | None = None
+async def count_against_bucket(store: Store, who: Requester, found: Found) -> None:
+    """Apply the rate limit of a bucket that the request may use, unless that has been done."""
+    bucket, counted = found.bucket, who.counted
+    if bucket and bucket.rate_limit and counted is not None and bucket.id not in counted:
+        counted.add(bucket.id)
+        await store.limiter.admit_to_bucket(who.credential, bucket)
+
+
+def require_operation(
+    found: Found,
+    who: Requester,
+    operation: str,
+    key: str | None = None,
+    parameters: Parameters = NO_PARAMETERS,
+) -> None:
+    """Raise unless all that the operation needs is allowed, now and at commit."""
+    check_now_and_at_commit(
+        found, partial(check_operation, who, OPERATIONS[operation], key, parameters)
+    )
+
+
+def check_operation(
+    who: Requester, operation: Operation, key: str | None, parameters: Parameters, found: Found
+) -> None:
+    """Raise unless all that the operation needs is allowed now."""
+    request = request_for(found, who, operation, key, parameters)
+    if operation is _CREATE_BUCKET:
+        found = Found(found.question, found.caller, None, None, {})
+    for need in operation.needs:
+        if need.when is None or need.when(parameters, found):
+            request.action = (parameters.version_id and need.versioned) or need.action
+            request.is_creating = need.is_creating
+            enforce(found, request)
+
+
+def request_for(
+    found: Found, who: Requester, operation: Operation, key: str | None, parameters: Parameters
 ) -> AccessRequest:
-    name, bucket = found.question.bucket, found.bucket
-    if action == "s3:CreateBucket":
+    """The request for the first action that an operation needs."""
+    name, bucket, first = found.question.bucket, found.bucket, operation.needs[0]
+    if operation is _CREATE_BUCKET:
         bucket = None  # the name may be taken, which is for the service to report
     elif name is not None and bucket is None:
         raise NoSuchBucket(bucket_name=name)
-    version = found.version if key is not None and key == found.question.key else None
-    return AccessRequest(found.caller, action, client, name, bucket, key, version)
+    return AccessRequest(
+        found.caller,
+        (parameters.version_id and first.versioned) or first.action,
+        who.client,
+        name,
+        bucket,
+        key,
+        found.version if operation.reads_version else None,
+        operation,
+        parameters,
+        who.is_operator,
+    )
 
 
-def explain(
-    found: Found,
-    client: Client,
-    action: str,
-    key: str | None = None,
-    overrides: Overrides | None = None,
-) -> Decision:
-    """The decision about an action on the bucket or one of its keys."""
-    request = access_request(found, client, action, key)
-    request.overrides = overrides
-    return evaluate(request)
+def allows(
+    found: Found, who: Requester, operation: str, key: str | None, parameters: Parameters
+) -> bool:
+    """Whether an operation of one action is allowed, to decide what a response may show."""
+    return evaluate(request_for(found, who, OPERATIONS[operation], key, parameters)).allowed
 
 
 def may_learn_absence(found: Found, client: Client, key: str | None) -> bool:
     """Only a caller who could list a key is told that it does not exist."""
-    return explain(found, client, "s3:ListBucket", overrides={"s3:prefix": key}).allowed
+    listing = Parameters(prefix=key, limit=1)
+    return allows(found, Requester(None, client), "ListObjects", None, listing)
 
 
 def enforce(found: Found, request: AccessRequest) -> None:
@@ -141,98 +228,59 @@ def enforce(found: Found, request: AccessRequest) -> None:
         and may_learn_absence(found, request.client, question.key)
     ):
         raise (NoSuchKey if question.version is None else NoSuchVersion)(key=question.key)
-    error = AccessDenied()
+    error = AccountProblem() if caller is not None and caller.suspended else AccessDenied()
     error.add_note(decision.reason)  # for logs: a response must not reveal a policy
     raise error
 
 
-def require(
-    found: Found,
-    client: Client,
-    action: str,
-    key: str | None = None,
-    *,
-    tags: Mapping[str, str] | None = None,
-    overrides: Overrides | None = None,
-    is_creating: bool = False,
-) -> None:
-    """Raise unless the action is allowed, now and at commit. See `AccessRequest`."""
-
-    def check(fresh: Found) -> None:
-        request = access_request(fresh, client, action, key)
-        request.tags, request.overrides, request.is_creating = tags, overrides, is_creating
-        if is_creating:
-            request.version = None
-        enforce(fresh, request)
-
-    _check_now_and_at_commit(found, check)
-
-
-def require_of_source(target: Found, source: Found, client: Client, action: str) -> None:
-    """Require an action on the source of a copy, again when the copy to `target` commits."""
-    request = access_request(source, client, action, source.question.key)
-    is_by_id = source.version is not None and source.question.version is not None
-    request.overrides = {
-        "s3:versionid": source.version.wire_id if source.version and is_by_id else None
-    }
-    _check_now_and_at_commit(
-        target, lambda fresh: enforce(source, replace(request, caller=fresh.caller))
-    )
-
-
-def require_for_draft(found: Found, client: Client, key: str, draft: Draft) -> None:
-    """Require what the tags, the lock and the ACL of a new object need beyond `s3:PutObject`."""
-    assert found.bucket is not None
-    if draft.tags:
-        require(found, client, "s3:PutObjectTagging", key, tags=draft.tags, is_creating=True)
-    require_for_lock(found, client, key, draft.lock)
-    if draft.acl is None:
-        return
-    acl, owner = Acl.loads(draft.acl), found.bucket.canonical_id
-    require_acl_accepted(found, acl)
-    if acl.grants_beyond(owner):
-        require(found, client, "s3:PutObjectAcl", key, tags=draft.tags, is_creating=True)
-
-
-def require_for_lock(found: Found, client: Client, key: str, lock: Lock) -> None:
-    """Require the rights to set what the lock has. No ACL grants them."""
-    if lock.mode is not None:
-        require(found, client, "s3:PutObjectRetention", key, overrides=lock.condition_keys())
-    if lock.hold is not None:
-        require(found, client, "s3:PutObjectLegalHold", key, overrides=lock.condition_keys())
-
-
-def require_acl_accepted(found: Found, acl: Acl) -> None:
+def require_acl_accepted(found: Found, acl: str | None) -> None:
     """Refuse an object's ACL that the ownership controls or the public access block forbid."""
 
     def check(fresh: Found) -> None:
         assert fresh.bucket is not None
-        fresh.bucket.configuration.check(acl)
+        fresh.bucket.configuration.check(Acl.loads(acl))
 
-    _check_now_and_at_commit(found, check)
-
-
-async def require_on_upload(
-    store: Store, found: Found, client: Client, action: str, key: str, upload_id: str
-) -> None:
-    """Require listing parts or aborting. For the upload's initiator `s3:PutObject` is enough."""
-    assert found.bucket is not None
-    decision = explain(found, client, action, key)
-    if not decision.allowed and not decision.is_explicit_deny:
-        upload = await queries.upload(store.lanes, wire.upload_id(upload_id), found.bucket.id, key)
-        if upload is not None and upload.initiator_id == (found.caller and found.caller.user_id):
-            action = "s3:PutObject"
-    require(found, client, action, key)
+    if acl is not None:
+        check_now_and_at_commit(found, check)
 
 
-def _check_now_and_at_commit(found: Found, check: Callable[[Found], None]) -> None:
+def access_request(
+    found: Found, client: Client, action: str, key: str | None = None
+) -> AccessRequest:
+    """A request for one action outside any operation."""
+    name, bucket = found.question.bucket, found.bucket
+    if action == "s3:CreateBucket":
+        bucket = None
+    elif name is not None and bucket is None:
+        raise NoSuchBucket(bucket_name=name)
+    version = found.version if key is not None and key == found.question.key else None
+    return AccessRequest(found.caller, action, client, name, bucket, key, version)
+
+
+def explain(
+    found: Found,
+    client: Client,
+    action: str,
+    key: str | None = None,
+    overrides: Overrides | None = None,
+) -> Decision:
+    """The decision about one action, with the given values of condition keys."""
+    request = access_request(found, client, action, key)
+    request.overrides = overrides
+    return evaluate(request)
+
+
+def check_now_and_at_commit(found: Found, check: Check) -> None:
+    """Run a check, and again with fresh findings if they change before the commit."""
     check(found)
-    if not isinstance(found.check, _Checks):
-        found.check = _Checks([] if found.check is None else [found.check])
-    found.check.append(check)
+    earlier = found.check
+    if type(earlier) is _Checks:
+        earlier.append(check)
+    else:
+        found.check = _Checks((check,) if earlier is None else (earlier, check))
 
 
-class _Checks(list[Callable[[Found], None]]):
+class _Checks(list[Check]):
     def __call__(self, fresh: Found) -> None:
         for check in self:
             check(fresh)

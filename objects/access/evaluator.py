@@ -12,11 +12,12 @@ from buckets.values import BucketView
 from objects.access.ownership import foreign_owner
 from objects.access.request import AccessRequest
 from tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
-from tenants.principal import SYSTEM
+from tenants.principal import SYSTEM, Caller
 
 ROOT = Decision(True, "The caller is the root user of the owning tenant.", "owner")
 BY_SYSTEM = Decision(True, "The system is not restricted.", "owner")
 SUSPENDED = Decision(False, "The credential, its user or its tenant is disabled.", "credential")
+CLOSED = Decision(False, "The bucket's tenant is suspended.", "credential")
 OUT_OF_SCOPE = Decision(False, "The token's scope does not include it.", "token_scope")
 OUT_OF_SESSION = Decision(False, "The session policy does not allow it.", "session_policy")
 NOT_DELEGATED = Decision(False, "The user's own policy must allow access to another tenant.")
@@ -51,6 +52,8 @@ def evaluate(request: AccessRequest) -> Decision:
     caller, bucket = request.caller, request.bucket
     if caller is SYSTEM:
         return BY_SYSTEM
+    if bucket is not None and bucket.suspended and not _is_operators_setting(request):
+        return CLOSED
     identity = _by_identity(request)
     if bucket is None or identity.is_explicit_deny:
         return identity
@@ -73,11 +76,16 @@ def evaluate(request: AccessRequest) -> Decision:
     return granted
 
 
+def _is_operators_setting(request: AccessRequest) -> bool:
+    """An operator manages the settings of a suspended tenant's buckets, but not their objects."""
+    return request.by_operator and request.operation is not None and request.operation.is_setting
+
+
 def _by_identity(request: AccessRequest) -> Decision:
     caller = request.caller
     if caller is None:
         return NOT_ALLOWED
-    if caller.suspended or not caller.enabled:
+    if not caller.enabled or (caller.suspended and not _is_operators_setting(request)):
         return SUSPENDED
     if caller.scope and not caller.scope.decide(request.action, request.resource).allowed:
         return OUT_OF_SCOPE
@@ -107,7 +115,7 @@ def _by_bucket_policy(
         allows = statement.decision.allowed
         if allows and is_member and identity.allowed:
             break
-        if allows and not is_member and _is_restricted(bucket, policy):
+        if allows and not is_member and _is_restricted(bucket, policy, caller):
             return RESTRICTED
         names: tuple[str, ...] = (EVERYONE,)
         if caller is not None:
@@ -119,8 +127,10 @@ def _by_bucket_policy(
     return NOT_ALLOWED
 
 
-def _is_restricted(bucket: BucketView, policy: Policy) -> bool:
-    return policy.is_public and bucket.configuration.public_access.restrict_public_buckets
+def _is_restricted(bucket: BucketView, policy: Policy, caller: Caller | None) -> bool:
+    """Whatever lets an anonymous request in is public, however the policy words it."""
+    is_public = policy.is_public or caller is None
+    return is_public and bucket.configuration.public_access.restrict_public_buckets
 
 
 def _by_acl(request: AccessRequest, bucket: BucketView, is_owner: bool) -> Decision | None:

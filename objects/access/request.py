@@ -1,25 +1,27 @@
-"""What the evaluator is asked, and the condition keys that follow from it."""
+"""What the evaluator is asked, and the condition keys that every operation has."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from urllib.parse import unquote_plus
 
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core import clock
 from core.config import config
+from objects.access.operations import EXISTING, Operation
+from objects.access.parameters import NO_PARAMETERS, VALUES, Parameters
 from objects.metadata.found import VersionView
 from objects.values.client import Client
-from objects.values.lock_state import Lock
-from objects.values.validation import parse_tagging_header
 from tenants.policy.parser import ARN_PREFIX
+from tenants.policy.patterns import Undecided
 from tenants.policy.tags import tag_values
 from tenants.principal import Caller
 
 # Condition keys, in normalized spelling, that replace what the request says. None: absent.
 Overrides = Mapping[str, str | None]
+
+_BUCKET_TAGS = ("s3:buckettag/", "s3:resourcetag/", "aws:resourcetag/")
 
 
 @dataclass(slots=True)
@@ -33,11 +35,15 @@ class AccessRequest:
     bucket: BucketView | None
     key: str | None = None
     version: VersionView | None = None
-    # The tags to be set; None: those of the x-amz-tagging header.
-    tags: Mapping[str, str] | None = None
+    # None for an action that is asked about by itself, as in a simulation.
+    operation: Operation | None = None
+    parameters: Parameters = NO_PARAMETERS
+    by_operator: bool = False
     overrides: Overrides | None = None
     # The action is part of creating the object, such as setting its first ACL.
     is_creating: bool = False
+    # The request has not been parsed yet, so that the keys of its operation are not known.
+    is_preliminary: bool = False
 
     @property
     def resource(self) -> str:
@@ -53,46 +59,28 @@ class AccessRequest:
             return self.caller.condition_keys[key]
         elif key in _KEYS:
             value = _KEYS[key](self)
-        elif key in ("s3:requestobjecttagkeys", "aws:tagkeys"):
-            return list(self._new_tags())
-        elif "/" in key:
-            name, _, tag = key.partition("/")
-            return tag_values(self._tags(name), tag)
         else:
-            value = self._patterned(key)
+            return self._of_operation(key)
         return () if value is None else (value,)
 
-    def _tags(self, name: str) -> Mapping[str, str]:
-        if name == "s3:existingobjecttag" and self.version is not None:
-            return self.version.tags
-        if name in ("s3:requestobjecttag", "aws:requesttag"):
-            return self._new_tags()
-        if name in ("s3:buckettag", "s3:resourcetag", "aws:resourcetag") and self.bucket:
-            tags = self.bucket.configuration.get(BucketTags)
-            return tags.tags if tags else {}
-        return {}
-
-    def _patterned(self, key: str) -> str | None:
-        service, _, name = key.partition(":")
-        if service != "s3":
-            return None
-        if name in ("prefix", "delimiter", "max-keys") and self.key is None:
-            return self.client.query.get(name) if self.action.startswith("s3:ListBucket") else None
-        if name.startswith("object-lock-"):
-            return Lock.from_headers(self.client.headers).condition_keys().get(key)
-        if name.startswith(("x-amz-", "if-")):
-            return self.client.headers.get(name)
-        return None
-
-    def _new_tags(self) -> Mapping[str, str]:
-        if self.tags is None:
-            self.tags = parse_tagging_header(self.client.headers.get("x-amz-tagging", ""))
-        return self.tags
+    def _of_operation(self, key: str) -> Sequence[str]:
+        name, slash, tag = key.partition("/")
+        name += slash
+        if name in _BUCKET_TAGS:
+            stored = self.bucket.configuration.get(BucketTags) if self.bucket else None
+            return tag_values(stored.tags, tag) if stored else ()
+        if name not in (EXISTING if self.operation is None else self.operation.keys):
+            return ()
+        if self.is_preliminary and not (name in EXISTING and self.version is not None):
+            raise Undecided
+        if name == "s3:existingobjecttag/":
+            return tag_values(self.version.tags, tag) if self.version else ()
+        return tag_values(self.parameters.tags or {}, tag) if slash else VALUES[name](self)
 
 
-def _copy_source(request: AccessRequest) -> str | None:
-    source = request.client.headers.get("x-amz-copy-source")
-    return None if source is None else unquote_plus(source).removeprefix("/")
+def _signature_age(request: AccessRequest) -> str | None:
+    age_ms = request.client.signature_age_ms
+    return None if age_ms is None else str(age_ms)
 
 
 # A caller's own keys come first, so those about the principal are for anonymous requests here.
@@ -111,7 +99,8 @@ _KEYS: dict[str, Callable[[AccessRequest], str | None]] = {
     "aws:viaawsservice": lambda r: "false",
     "s3:authtype": lambda r: r.client.auth_type,
     "s3:resourceaccount": lambda r: r.bucket.account_id if r.bucket else None,
+    "s3:signatureage": _signature_age,
     "s3:signatureversion": lambda r: r.client.signature_version,
-    "s3:versionid": lambda r: r.client.query.get("versionId"),
-    "s3:x-amz-copy-source": _copy_source,
+    "s3:tlsversion": lambda r: r.client.tls_version,
+    "s3:x-amz-content-sha256": lambda r: r.client.payload_hash,
 }

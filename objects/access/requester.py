@@ -1,42 +1,35 @@
-"""The principal of a service that authorizes many objects by itself."""
+"""Who calls a service. Every service has the form `service(store, who, bucket, ...)`."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from uuid import UUID
 
-from objects.access import authorization
-from objects.metadata.found import BucketView, Found
-from objects.store import Store
-from objects.values.client import ClientInfo
+from buckets.values import BucketView
+from objects.metadata.found import Found
+from objects.values.client import Client, ClientInfo
+from tenants.principal import SYSTEM
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Requester:
-    """A credential id and what policies may know of its connection. Jobs store it as JSON.
+    """A credential that an API has authenticated, and the connection that it came over.
 
-    `client` has no S3 headers or parameters: services add those that they act on.
+    `credential` is an id from `tenants.principal`, or None for an anonymous request.
     """
 
     credential: str | None
-    client: ClientInfo
+    client: Client
+    # A look-up that the API made for this request. Services use it instead of repeating it.
+    found: Found | None = None
+    # An operator acts as a tenant's root, and may change the settings of a suspended tenant.
+    is_operator: bool = False
+    # The buckets whose rate limits have counted this request. None: no limit applies to it.
+    counted: set[UUID] | None = None
+    # The first bucket that a service looked up, for the request's line in the access log.
+    bucket: BucketView | None = None
 
 
-async def authorize_listing(
-    store: Store,
-    who: Requester,
-    action: str,
-    bucket: str,
-    prefix: str,
-    delimiter: str | None = None,
-    limit: int | None = None,
-) -> tuple[Found, BucketView]:
-    """Require a list action with the condition keys of the equivalent S3 request."""
-    found = await authorization.look_up(store, who.credential, bucket)
-    overrides = {
-        "s3:prefix": prefix,
-        "s3:delimiter": delimiter or None,
-        "s3:max-keys": None if limit is None else str(limit),
-    }
-    authorization.require(found, who.client, action, overrides=overrides)
-    assert found.bucket is not None
-    return found, found.bucket
+def system() -> Requester:
+    """For management commands and jobs, which no policy restricts."""
+    return Requester(SYSTEM.key_id, ClientInfo())

@@ -1,35 +1,56 @@
-"""Authorizing the parts of an upload, which do not repeat the headers that it was created with."""
+"""Authorizing the later requests of a multipart upload, by what its first request asked for."""
 
 from __future__ import annotations
 
-from objects.access import authorization
+from dataclasses import replace
+
+from core.errors import NoSuchUpload
+from core.names import is_hex
+from objects.access import authorization, screening
+from objects.access.evaluator import evaluate
+from objects.access.operations import OPERATIONS
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
 from objects.metadata import queries
 from objects.metadata.found import Found
+from objects.metadata.queries import Upload
 from objects.store import Store
-from objects.values import encryption_headers as sse
 from objects.values import wire
-from objects.values.client import Client
-from objects.values.lock_state import HEADERS, Lock
-
-_JUDGED_HEADERS = sse.ALL | HEADERS
+from objects.values.draft import UNCONDITIONAL, Conditions
 
 
-async def require_on_parts(
-    store: Store, found: Found, client: Client, key: str, upload_id: str
-) -> None:
-    """Require `s3:PutObject` for sending a part or completing the upload.
-
-    A policy that demands encryption or a lock is judged by those of the upload, not by the
-    request's headers.
-    """
-    assert found.bucket is not None
-    overrides: dict[str, str | None] = {}
-    claims = not _JUDGED_HEADERS.isdisjoint(client.headers)
-    if claims or not authorization.explain(found, client, "s3:PutObject", key).allowed:
+async def authorize_upload(
+    store: Store,
+    who: Requester,
+    operation: str,
+    bucket: str,
+    key: str,
+    upload_id: str,
+    *,
+    conditions: Conditions = UNCONDITIONAL,
+    copy_source: str | None = None,
+) -> tuple[Found, Upload]:
+    """The upload, which may be completed already. `NoSuchUpload` if there is none."""
+    found = await authorization.find(store, who, bucket, key)
+    upload = None
+    if found.bucket is not None and is_hex(upload_id, 32):
         upload = await queries.upload(store.lanes, wire.upload_id(upload_id), found.bucket.id, key)
-        if upload is not None:
-            described = sse.describe(upload.envelope)
-            overrides = {f"s3:{name}": described.get(name) for name in sse.ALL}
-            lock = Lock(upload.lock_mode, upload.lock_until, upload.lock_hold or None)
-            overrides |= lock.condition_keys()
-    authorization.require(found, client, "s3:PutObject", key, overrides=overrides)
+    if upload is None:
+        screening.screen(found, who, operation, key, may_be_initiator=False)
+        raise NoSuchUpload(upload_id=upload_id)
+    parameters = replace(
+        Parameters.of_upload(upload), conditions=conditions, copy_source=copy_source
+    )
+    wanted, caller = OPERATIONS[operation], found.caller
+
+    def check(fresh: Found) -> None:
+        request = authorization.request_for(fresh, who, wanted, key, parameters)
+        if wanted.is_for_initiator and upload.initiator_id == (caller and caller.user_id):
+            decision = evaluate(request)
+            if not decision.allowed and not decision.is_explicit_deny:
+                request.action = "s3:PutObject"
+        authorization.enforce(fresh, request)
+
+    authorization.check_now_and_at_commit(found, check)
+    await authorization.count_against_bucket(store, who, found)
+    return found, upload

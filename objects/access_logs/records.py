@@ -23,7 +23,7 @@ class Record:
     operation: str
     status: int
     request_id: str
-    peer: str
+    peer: str = ""
     requester: str | None = None
     key: str | None = None
     method: str = ""
@@ -38,6 +38,7 @@ class Record:
     signature_version: str | None = None
     auth_type: str | None = None
     host: str | None = None
+    tls_version: str | None = None
 
     def line(self, bucket: BucketView, at: datetime) -> bytes:
         request = self.method and f"{self.method} {_redacted(self.target)} HTTP/1.1"
@@ -59,7 +60,8 @@ class Record:
             "-",  # cipher suite
             _word(self.auth_type),
             _word(self.host),
-            "- - -",  # TLS version, access point, ACL required
+            _word(self.tls_version),
+            "- -",  # access point, ACL required
         )
         return " ".join(fields).encode() + b"\n"
 

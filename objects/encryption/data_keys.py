@@ -39,27 +39,37 @@ class DataKey:
         return hmac.digest(self.secret, b"objstore etag 1" + md5_hex.encode(), "sha256")[:16].hex()
 
 
-def choose(
-    store: Store, bucket: BucketView, asked: EncryptionRequest | None
+def with_defaults(
+    bucket: BucketView, asked: EncryptionRequest | None, *, always: bool
 ) -> EncryptionRequest | None:
     """What was asked for, or else the bucket's default, or else the store's."""
     default = bucket.configuration.get(BucketEncryption)
+    if default is None or default.algorithm is None:
+        return asked or (_STORE_DEFAULT if always else None)
+    is_kms = default.algorithm == SSE_KMS
     if asked is None:
-        if default is None or default.algorithm is None:
-            return _STORE_DEFAULT if store.config.encryption.always else None
-        asked = EncryptionRequest(
-            default.algorithm, bucket_key=bool(default.bucket_key) and default.algorithm == SSE_KMS
-        )
-    if asked.mode == SSE_C and default is not None and default.block_customer_keys:
-        raise AccessDenied("The bucket blocks encryption with customer-provided keys (SSE-C).")
-    if asked.mode == SSE_KMS and asked.key_id is None:
-        if default is None or default.algorithm != SSE_KMS:
-            raise InvalidArgument(
-                "Encryption with aws:kms needs a key id, unless it is the bucket's default.",
-                argument_name="x-amz-server-side-encryption-aws-kms-key-id",
-            )
+        asked = EncryptionRequest(default.algorithm, bucket_key=bool(default.bucket_key) and is_kms)
+    if is_kms and asked.mode == SSE_KMS and asked.key_id is None:
         return replace(asked, key_id=default.key_id or DEFAULT_KEY)
     return asked
+
+
+def choose(
+    store: Store, bucket: BucketView, asked: EncryptionRequest | None
+) -> EncryptionRequest | None:
+    """`with_defaults`, if the bucket accepts the result."""
+    chosen = with_defaults(bucket, asked, always=store.config.encryption.always)
+    if chosen is None:
+        return None
+    default = bucket.configuration.get(BucketEncryption)
+    if chosen.mode == SSE_C and default is not None and default.block_customer_keys:
+        raise AccessDenied("The bucket blocks encryption with customer-provided keys (SSE-C).")
+    if chosen.mode == SSE_KMS and chosen.key_id is None:
+        raise InvalidArgument(
+            "Encryption with aws:kms needs a key id, unless it is the bucket's default.",
+            argument_name="x-amz-server-side-encryption-aws-kms-key-id",
+        )
+    return chosen
 
 
 async def create(store: Store, bucket: BucketView, wanted: EncryptionRequest) -> DataKey:

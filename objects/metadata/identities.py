@@ -27,7 +27,7 @@ SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canoni
        b.legacy_acls, o.drive_group, {REGISTERED},
        (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id),
        coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL,
-       b.rate_limit
+       b.rate_limit, o.suspended
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
 """
@@ -128,7 +128,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
         (
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
             storage_policy, ack, object_lock, created, legacy_acls, drive_group, classes, documents,
-            has_quota, rate_limit,
+            has_quota, rate_limit, suspended,
         ) = row[2:]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
@@ -148,6 +148,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             drive_group=drive_group,
             has_quota=has_quota,
             rate_limit=rate_limit,
+            suspended=suspended,
             storage_classes=with_built_in(classes),
             revision=row[0],
         )

@@ -57,7 +57,7 @@ class RateLimiter:
             raise self._block(refusal, credential, bucket)
         adaptive.count(sender)
 
-    async def admit_to_bucket(self, credential: str, bucket: BucketView) -> None:
+    async def admit_to_bucket(self, credential: str | None, bucket: BucketView) -> None:
         """Count a request against a bucket that was not known when it was admitted."""
         self.refuse_if_blocked(credential, bucket.name)
         if (limits := _limits_of(bucket)) and (refusal := await self._shared.take(limits)):

@@ -1,131 +1,289 @@
-"""Changing a bucket on behalf of a principal, who is authorized again under the bucket's lock."""
+"""Creating, listing and deleting buckets, and reading and changing their configuration.
+
+A change returns the bucket as it is afterwards.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Literal
 
-from django.db import transaction
+from django.db.models import QuerySet
 
 from buckets import control
-from buckets.configuration.access import OBJECT_WRITER, OwnershipControls
-from buckets.configuration.acl import PRIVATE
-from buckets.configuration.bucket import BucketConfiguration
+from buckets.configuration.access import BucketPolicy, OwnershipControls, PublicAccessBlock
+from buckets.configuration.acl import Acl
+from buckets.configuration.cors import CorsConfiguration
 from buckets.configuration.document import Document
+from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.configuration.object_lock import DefaultRetention
-from buckets.values import BucketView
-from core import request_context
+from buckets.configuration.tags import BucketTags
+from buckets.configuration.website import Website
+from buckets.models import ENABLED, Bucket
+from buckets.values import BucketEntry, BucketView
 from core.config import config
-from core.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou
-from objects.metadata.found import Found
-from storage_nodes.policy import policy
-from tenants.callers import load_caller
-from tenants.principal import SYSTEM, is_access_key
+from core.errors import AccessDenied, InvalidArgument, InvalidBucketState, InvalidLocationConstraint
+from core.names import check_bucket_name
+from objects.access import authorization
+from objects.access.operations import OPERATIONS
+from objects.access.parameters import NO_PARAMETERS, Parameters
+from objects.access.requester import Requester
+from objects.engine import bucket_changes
+from objects.engine.bucket_changes import Precondition as Precondition
+from objects.engine.bucket_changes import actor_of, change
+from objects.store import Store
+from tenants.principal import Caller
 
-_DEFAULTS = {one.KIND: one.dumps() for one in (PRIVATE, OwnershipControls(OBJECT_WRITER))}
-
-
-def actor_of(found: Found) -> str:
-    """How the audit log names the caller."""
-    caller = found.caller
-    if caller is None or caller is SYSTEM:
-        return "system" if caller else "anonymous"
-    if is_access_key(caller.key_id):
-        return f"{caller.account_id}/{caller.user_name}"
-    context = request_context.current.get()
-    return context.principal if context else caller.key_id.rpartition(":")[0]
-
-
-@contextmanager
-def changing(found: Found) -> Iterator[BucketView]:
-    """A transaction that holds the bucket's lock, with the bucket as it is now."""
-    assert found.bucket is not None
-    with control.locked(found.bucket.id) as row:
-        bucket = BucketView.of(row)
-        _authorize_again(found, bucket)
-        yield bucket
+# The operations that set and remove a document. Other documents have services of their own.
+_OPERATIONS: dict[type[Document], tuple[str, str]] = {
+    Acl: ("PutBucketAcl", "PutBucketAcl"),
+    BucketEncryption: ("PutBucketEncryption", "DeleteBucketEncryption"),
+    BucketPolicy: ("PutBucketPolicy", "DeleteBucketPolicy"),
+    BucketTags: ("PutBucketTagging", "DeleteBucketTagging"),
+    CorsConfiguration: ("PutBucketCors", "DeleteBucketCors"),
+    LifecycleConfiguration: ("PutBucketLifecycleConfiguration", "DeleteBucketLifecycle"),
+    OwnershipControls: ("PutBucketOwnershipControls", "DeleteBucketOwnershipControls"),
+    PublicAccessBlock: ("PutPublicAccessBlock", "DeletePublicAccessBlock"),
+    Website: ("PutBucketWebsite", "DeleteBucketWebsite"),
+}
 
 
-def create(
-    found: Found,
-    documents: Sequence[Document] = (),
-    *,
-    storage_policy: str | None = None,
-    ack: str | None = None,
-    object_lock: bool = False,
-) -> BucketView:
-    """Create the bucket that `found` names, for the caller's tenant.
+@dataclass(frozen=True, kw_only=True, slots=True)
+class NewBucket:
+    """What a bucket is created with. `storage_policy` and `ack` are for operators."""
 
-    Creating one's own bucket again succeeds if nothing that is asked for differs.
-    """
-    caller, name, existing = found.caller, found.question.bucket, found.bucket
-    assert caller is not None
-    assert name is not None
-    stored: dict[str, str] = {}
-    for document in sorted(documents, key=lambda one: one.KIND):
-        BucketConfiguration(name, caller.canonical_id, stored).check(document)
-        stored[document.KIND] = document.dumps()
-    if existing is not None:
-        if existing.tenant_id != caller.tenant_id:
-            raise BucketAlreadyExists(bucket_name=name)
-        if (
-            not stored.items() <= (_DEFAULTS | existing.documents).items()
-            or storage_policy not in (None, existing.storage_policy)
-            or ack not in (None, existing.ack)
-            or (object_lock and not existing.object_lock)
-        ):
-            raise BucketAlreadyOwnedByYou(bucket_name=name)
-        return existing
-    if PRIVATE in documents:
-        del stored[PRIVATE.KIND]
-    with transaction.atomic():
-        _authorize_again(found, None)
-        return control.create(
-            caller.tenant_id,
-            name,
-            region=config().s3.region,
-            documents=stored,
-            storage_policy=storage_policy and policy(storage_policy).name,
-            ack=ack,
-            object_lock=object_lock,
-            actor=actor_of(found),
+    acl: Acl | None = None
+    ownership: str | None = None
+    tags: Mapping[str, str] | None = None
+    location: str | None = None
+    object_lock: bool = False
+    storage_policy: str | None = None
+    ack: str | None = None
+
+
+async def create(
+    store: Store, who: Requester, name: str, wanted: NewBucket
+) -> tuple[BucketView, bool]:
+    """The bucket, and whether it is new. Creating one's own again succeeds if nothing differs."""
+    check_bucket_name(name)
+    documents: list[Document] = [wanted.acl] if wanted.acl else []
+    if wanted.ownership is not None:
+        documents.append(OwnershipControls(wanted.ownership))
+    if wanted.tags:
+        documents.append(BucketTags(dict(wanted.tags)))
+    if wanted.location not in (None, config().s3.region):
+        raise InvalidLocationConstraint(
+            f"The region is {config().s3.region}.", location_constraint=wanted.location
         )
+    if wanted.storage_policy or wanted.ack:
+        _require_operator(who)
+    parameters = Parameters(
+        acl=wanted.acl.dumps() if wanted.acl else None,
+        ownership=wanted.ownership,
+        tags=wanted.tags,
+        location=wanted.location,
+        object_lock=wanted.object_lock,
+    )
+    found = await authorization.authorize(store, who, "CreateBucket", name, None, parameters)
+    created = await store.control(
+        bucket_changes.create,
+        found,
+        documents,
+        storage_policy=wanted.storage_policy,
+        ack=wanted.ack,
+        object_lock=wanted.object_lock,
+    )
+    return created, found.bucket is None
 
 
-def delete(found: Found) -> None:
-    with changing(found) as bucket:
-        control.delete(bucket.id, actor=actor_of(found))
+async def delete(store: Store, who: Requester, name: str) -> None:
+    """Delete an empty bucket. Its open uploads go with it."""
+    found = await authorization.authorize(store, who, "DeleteBucket", name)
+
+    def run() -> None:
+        with bucket_changes.changing(found) as bucket:
+            control.delete(bucket.id, actor=actor_of(found))
+
+    await store.control(run)
 
 
-def set_versioning(found: Found, status: str) -> None:
-    with changing(found) as bucket:
-        control.set_versioning(bucket.id, status, actor=actor_of(found))
+async def list_own(
+    store: Store, who: Requester, prefix: str, after: str, limit: int
+) -> tuple[Caller, list[BucketEntry]]:
+    """The caller, and a page of its tenant's buckets by name."""
+    caller = await _lister(store, who)
+    return caller, await store.ask(control.list_for, caller.tenant_id, prefix, after, limit)
 
 
-def set_object_lock(found: Found, default: DefaultRetention | None) -> None:
-    with changing(found) as bucket:
-        control.set_object_lock(bucket.id, default, actor=actor_of(found))
+async def own_rows(store: Store, who: Requester) -> QuerySet[Bucket]:
+    """The buckets of the caller's tenant, for Django views to filter and page."""
+    return Bucket.objects.filter(tenant_id=(await _lister(store, who)).tenant_id)
 
 
-def configure(found: Found, document: Document) -> None:
+async def get(store: Store, who: Requester, name: str, operation: str = "HeadBucket") -> BucketView:
+    """The bucket, to show the part of it that `operation` reads."""
+    assert OPERATIONS[operation].is_setting
+    bucket = (await authorization.authorize(store, who, operation, name)).bucket
+    assert bucket is not None
+    return bucket
+
+
+async def configure(
+    store: Store,
+    who: Requester,
+    name: str,
+    document: Document,
+    precondition: Precondition | None = None,
+) -> BucketView:
     """Set one part of the configuration."""
-    update(found, lambda _: document)
+    operation, parameters = _OPERATIONS[type(document)][0], _parameters(document)
+    found = await authorization.authorize(store, who, operation, name, None, parameters)
+    return await change(
+        store, found, lambda _: bucket_changes.configure(found, document), precondition
+    )
 
 
-def update(found: Found, change: Callable[[BucketView], Document]) -> None:
-    """Set what `change` derives from the current configuration; nobody can write in between."""
-    with changing(found) as bucket:
-        control.configure(bucket.id, change(bucket), actor=actor_of(found))
-
-
-def unconfigure(found: Found, kind: type[Document]) -> None:
+async def unconfigure(
+    store: Store,
+    who: Requester,
+    name: str,
+    kind: type[Document],
+    precondition: Precondition | None = None,
+) -> BucketView:
     """Remove one part of the configuration, if it is set."""
-    with changing(found) as bucket:
-        control.delete_document(bucket.id, kind.KIND, actor=actor_of(found))
+    found = await authorization.authorize(store, who, _OPERATIONS[kind][1], name)
+    return await change(
+        store, found, lambda _: bucket_changes.unconfigure(found, kind), precondition
+    )
 
 
-def _authorize_again(found: Found, bucket: BucketView | None) -> None:
-    assert found.check is not None, "the request was never authorized"
-    credential = found.question.access_key
-    caller = None if credential is None else load_caller(credential)
-    found.check(Found(found.question, caller, bucket, None, {}))
+async def set_acl(
+    store: Store, who: Requester, name: str, acl: Acl, *, owner: str | None = None
+) -> BucketView:
+    """`owner` is the canonical id of whom the client believes to own the bucket."""
+
+    def has_owner(bucket: BucketView) -> None:
+        if owner not in (None, bucket.canonical_id):
+            raise AccessDenied("An ACL cannot change the owner.")
+
+    return await configure(store, who, name, acl, has_owner)
+
+
+async def edit_tags(
+    store: Store,
+    who: Requester,
+    name: str,
+    *,
+    added: Mapping[str, str] | None = None,
+    removed: Sequence[str] = (),
+) -> BucketView:
+    """Add or replace some tags, or else remove some. The others stay."""
+    assert added is None or not removed
+    operation = "UntagResource" if added is None else "TagResource"
+    parameters = Parameters(tags=added, removed_tags=removed)
+    found = await authorization.authorize(store, who, operation, name, None, parameters)
+
+    def apply(bucket: BucketView) -> None:
+        stored = bucket.configuration.get(BucketTags) or BucketTags({})
+        kept = {key: value for key, value in stored.tags.items() if key not in removed}
+        bucket_changes.configure(found, BucketTags({**kept, **(added or {})}))
+
+    return await change(store, found, apply)
+
+
+async def set_versioning(
+    store: Store,
+    who: Requester,
+    name: str,
+    status: str,
+    precondition: Precondition | None = None,
+    *,
+    limits: VersionRetention | Literal["unchanged"] | None = "unchanged",
+) -> BucketView:
+    """Enable or suspend versioning. With `limits`, a bucket that never had it can stay so."""
+    found = await authorization.authorize(store, who, "PutBucketVersioning", name)
+
+    def apply(bucket: BucketView) -> None:
+        if limits == "unchanged" or status == ENABLED or bucket.versioning:
+            control.set_versioning(bucket.id, status, actor=actor_of(found))
+        if isinstance(limits, str) or limits == bucket.configuration.get(VersionRetention):
+            return
+        parameters = Parameters(changes_version_limits=True)
+        authorization.require_operation(found, who, "PutBucketVersioning", None, parameters)
+        if limits is None:
+            bucket_changes.unconfigure(found, VersionRetention)
+        else:
+            bucket_changes.configure(found, limits)
+
+    return await change(store, found, apply, precondition)
+
+
+async def set_object_lock(
+    store: Store,
+    who: Requester,
+    name: str,
+    default: DefaultRetention | None,
+    precondition: Precondition | None = None,
+    *,
+    enabled: bool = True,
+) -> BucketView:
+    """Enable object lock, and replace the default retention. It cannot be turned off again."""
+    found = await authorization.authorize(store, who, "PutObjectLockConfiguration", name)
+
+    def apply(bucket: BucketView) -> None:
+        if enabled:
+            control.set_object_lock(bucket.id, default, actor=actor_of(found))
+        elif bucket.object_lock:
+            raise InvalidBucketState("Object lock cannot be turned off.", field="enabled")
+        elif default is not None:
+            raise InvalidArgument("A default retention needs object lock.", field="enabled")
+
+    return await change(store, found, apply, precondition)
+
+
+async def set_storage(
+    store: Store,
+    who: Requester,
+    name: str,
+    storage_policy: str,
+    precondition: Precondition | None = None,
+    *,
+    ack: str | None = None,
+    follows_default: bool = False,
+) -> BucketView:
+    """For operators: how new data is stored. A changed policy overrides `follows_default`."""
+    _require_operator(who)
+    found = await authorization.authorize(store, who, "HeadBucket", name)
+
+    def apply(bucket: BucketView) -> None:
+        wanted: str | None = storage_policy
+        # A client that edits only the policy sends `follows_default` back as it read it.
+        if follows_default and storage_policy == bucket.storage_policy:
+            is_following = Bucket.objects.filter(pk=bucket.id, follows_default=True).exists()
+            wanted = None if is_following else control.FOLLOW_DEFAULT
+        control.set_durability(bucket.id, storage_policy=wanted, ack=ack, actor=actor_of(found))
+
+    return await change(store, found, apply, precondition)
+
+
+async def _lister(store: Store, who: Requester) -> Caller:
+    caller = (await authorization.authorize(store, who, "ListBuckets", None)).caller
+    assert caller is not None
+    return caller
+
+
+def _require_operator(who: Requester) -> None:
+    if not who.is_operator:
+        raise AccessDenied("Only an operator can choose how a bucket's data is stored.")
+
+
+def _parameters(document: Document) -> Parameters:
+    if isinstance(document, Acl):
+        return Parameters(acl=document.dumps())
+    if isinstance(document, BucketTags):
+        return Parameters(tags=document.tags)
+    if isinstance(document, OwnershipControls):
+        return Parameters(ownership=document.ownership)
+    return NO_PARAMETERS

@@ -1,309 +1,188 @@
-"""Copies: a new version, or a part, of bytes that are here already.
-
-Bytes are shared, not moved: the copy's extents name the source's segments, which the commit holds
-in place. Where the target's storage policy is another, a checksum is asked for that nobody has
-computed, the encryption differs, or the bytes lie in small pieces, they are read and written anew.
-
-Promise: the source may be overwritten, deleted or rewritten while it is copied; the copy has the
-bytes of the version that was looked up, or fails.
-"""
+"""CopyObject and UploadPartCopy."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import aclosing, asynccontextmanager, closing
-from dataclasses import replace
-from typing import Any
-from uuid import UUID
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 
 from buckets.values import BucketView
-from core.errors import InvalidRequest, NoSuchUpload, SlowDown
-from core.names import new_id
+from core.errors import InvalidRange, InvalidRequest, StoreError
 from core.ranges import ByteRange
+from objects.access import authorization, copies, screening
+from objects.access.copies import Source as Source
+from objects.access.requester import Requester
+from objects.access.uploads import authorize_upload
 from objects.encryption import data_keys
-from objects.ingest.digests import Hashing
-from objects.metadata import extents, queries
-from objects.metadata.commits import Outcome, Row
+from objects.engine import copying
+from objects.engine.parts import require_open
+from objects.engine.writing import policy_of_new
 from objects.metadata.found import Found, VersionView
-from objects.metadata.outcomes import refusal
-from objects.services.multipart_uploads.multipart import data_key_of, part_draft, part_row
-from objects.services.versions import read
-from objects.services.versions.quotas import check_room
-from objects.services.versions.version_bodies import Copied, StoredBytes
-from objects.services.versions.write import commit_taken, described, take_stream, take_version
+from objects.services.access_logs import recording
 from objects.store import Store
-from objects.values import wire
+from objects.values.conditions import judge_source
 from objects.values.draft import Draft, Written
-from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
-from objects.values.validation import check_object
 
-MAX_COPY_BYTES = 5 << 30
-# More extents than these are not shared: copies of copied parts would double them each time.
-_FEW_EXTENTS = 16
-_BYTES_PER_EXTENT = 1 << 20
-_ATTEMPTS = 5
+_REDIRECT = "x-amz-website-redirect-location"
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class CopyOptions:
+    """`source_conditions` are x-amz-copy-source-if-* headers, and `source_key` is for SSE-C."""
+
+    # COPY or REPLACE. Unless it is REPLACE, the copy has the source's headers and metadata.
+    metadata_directive: str | None = None
+    replaces_tags: bool = False
+    checksum_algorithm: str | None = None
+    source_conditions: Mapping[str, str] = field(default_factory=dict)
+    source_key: bytes | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Copied:
+    """`source_version_id` is None if the source's bucket never had versioning."""
+
+    written: Written
+    size: int
+    source_version_id: str | None
 
 
 async def copy(
     store: Store,
-    source: Found,
-    target: Found,
+    who: Requester,
+    bucket: str,
     key: str,
+    source: Source,
     draft: Draft,
-    *,
-    checksum_algorithm: str | None = None,
-    source_key: bytes | None = None,
-) -> Written:
-    """Make the source's version the latest version of `key` in the target's bucket.
-
-    `draft` says everything of the new version but its bytes. `source_key` is for SSE-C.
-    """
-    version, bucket = source.version, target.bucket
-    assert version is not None
-    assert bucket is not None
-    if version.size > MAX_COPY_BYTES:
-        raise InvalidRequest(
-            "The specified copy source is larger than the maximum allowable size for a copy"
-            f" source: {MAX_COPY_BYTES}"
-        )
-    read.require_readable(source)
-    data_keys.check_customer_key(version.encryption, source_key)
-    version_id = new_id()
-    check_object(key, draft)
-    made = described(version_id, target, key, draft)
-    row = Row("put", target, key, made, conditions=draft.conditions.as_json())
-    wanted = data_keys.choose(store, bucket, draft.encryption)
-    if (
-        _has_protection(version.encryption, wanted, source_key)
-        and _may_share(version, made["storage_policy"], 0, version.stored_size)
-        and _has(version, checksum_algorithm)
-    ):
-        envelope = await _shared_envelope(store, bucket, version, wanted)
-        made["encryption"] = envelope and envelope.to_json()
-        made["size"], made["etag"], made["checksums"] = (
-            version.size,
-            version.etag,
-            version.checksums,
-        )
-        made["parts"] = version.parts  # ETag and checksum may be made of theirs
-        outcome = await _commit_shared(store, version, row, target, 0, version.stored_size)
-    else:
-        await check_room(store, bucket, key, version.size)
-        draft = replace(draft, algorithm=checksum_algorithm)
-        async with aclosing(Copied(store, source, 0, version.size, source_key)) as body:
-            taken, envelope = await take_version(store, bucket, made, body, draft)
-        outcome = await commit_taken(store, target, row, taken)
-    return Written(
-        version_id=wire.shown(version_id, is_null=outcome.is_null),
-        etag=made["etag"],
-        checksums=made["checksums"],
-        last_modified=outcome.last_modified,
-        encryption=envelope,
+    options: CopyOptions,
+) -> Copied:
+    """Make the source the latest version of `key`. `draft` holds what the request itself says."""
+    target = await authorization.find(store, who, bucket, key)
+    screening.screen(target, who, "CopyObject", key)
+    assert target.bucket is not None
+    policy_of_new(target, draft.storage_class)  # refused before a missing source is
+    found, version = await _read_source(
+        store, who, target, source, options, "OBJECT", copies_tags=not options.replaces_tags
     )
+    is_onto_itself = (source.bucket, source.key, source.version_id) == (bucket, key, None)
+    if is_onto_itself and not _changes(store, target.bucket, version, draft, options):
+        raise InvalidRequest(
+            "This copy request is illegal because it is trying to copy an object to itself without"
+            " changing the object's metadata, storage class, website redirect location or"
+            " encryption attributes."
+        )
+    draft = _inherit(draft, version, options)
+    copies.require_target(target, who, key, source, draft, options.metadata_directive)
+    await authorization.count_against_bucket(store, who, target)
+    written = await copying.copy(
+        store,
+        found,
+        target,
+        key,
+        draft,
+        checksum_algorithm=options.checksum_algorithm,
+        source_key=options.source_key,
+    )
+    return Copied(written, version.size, _shown_version(found))
 
 
-async def part_copy(
+async def copy_part(
     store: Store,
-    source: Found,
-    target: Found,
+    who: Requester,
+    bucket: str,
     key: str,
     upload_id: str,
     number: int,
+    source: Source,
     part: ByteRange | None,
+    options: CopyOptions,
     *,
-    source_key: bytes | None = None,
     customer_key: bytes | None = None,
-) -> Written:
-    """Make a range of the source's version (None: all of it) one part of an upload."""
-    version, bucket = source.version, target.bucket
-    assert version is not None
-    assert bucket is not None
-    upload = await queries.upload(store.lanes, wire.upload_id(upload_id), bucket.id, key)
-    if upload is None or upload.state != "open":
-        raise NoSuchUpload(upload_id=upload_id)
-    start, stop = (0, version.size) if part is None else (part.start, part.stop)
-    if stop - start > MAX_COPY_BYTES:
-        raise InvalidRequest("The specified copy range is larger than a part may be.")
-    read.require_readable(source)
-    await check_room(store, bucket, key, stop - start, upload.id, number)
-    draft = part_draft(Draft(), upload)
-    part_id = new_id()
-    data_keys.check_customer_key(version.encryption, source_key)
-    data_key = await data_key_of(store, upload, customer_key)
-    is_plain = version.encryption is None and data_key is None
-    if is_plain and _may_share(version, upload.storage_policy, start, stop):
-        etag, checksum = await _digests(store, source, start, stop, draft)
-        row = part_row(
-            target, upload, part_id, number, size=stop - start, etag=etag, checksum=checksum
+) -> Copied:
+    """Make a range of the source, or all of it, one part of an upload."""
+    target, upload = await authorize_upload(
+        store, who, "UploadPartCopy", bucket, key, upload_id, copy_source=str(source)
+    )
+    found, version = await _read_source(
+        store, who, target, source, options, "PART", copies_tags=False
+    )
+    if part is not None and part.stop > version.size:
+        asked = f"bytes={part.start}-{part.stop - 1}"
+        raise InvalidRange(actual_object_size=version.size, range_requested=asked)
+    written = await copying.part_copy(
+        store,
+        found,
+        target,
+        require_open(upload),
+        number,
+        part,
+        source_key=options.source_key,
+        customer_key=customer_key,
+    )
+    return Copied(written, version.size if part is None else len(part), _shown_version(found))
+
+
+async def _read_source(
+    store: Store,
+    who: Requester,
+    target: Found,
+    source: Source,
+    options: CopyOptions,
+    kind: str,
+    *,
+    copies_tags: bool,
+) -> tuple[Found, VersionView]:
+    """Authorize the source, and tell its bucket's access log whether it may be copied."""
+    found = await authorization.look_up(
+        store, who.credential, source.bucket, source.key, source.version_id
+    )
+    error, size = None, None
+    try:
+        version = copies.require_source(target, found, who, source, copies_tags=copies_tags)
+        modified = version.last_modified
+        judge_source(options.source_conditions, etag=version.etag, last_modified=modified)
+        size = version.size
+        return found, version
+    except StoreError as refused:
+        error = refused
+        raise
+    finally:
+        recording.add_step(
+            store,
+            who,
+            found,
+            f"REST.COPY.{kind}_GET",
+            source.key,
+            version_id=source.version_id,
+            error=error,
+            object_size=size,
         )
-        outcome = await _commit_shared(store, version, row, target, start, stop)
-    else:
-        async with aclosing(Copied(store, source, start, stop, source_key)) as body:
-            taken = await take_stream(
-                store,
-                body,
-                draft,
-                data_key,
-                policy=upload.storage_policy,
-                ack=bucket.ack,
-                name=part_id,
-                part_number=number,
-            )
-        etag, checksum = taken.etag, taken.checksum or {}
-        row = part_row(
-            target, upload, part_id, number, size=taken.size, etag=etag, checksum=checksum
-        )
-        outcome = await commit_taken(store, target, row, taken)
-    return Written(
-        version_id=None,
-        etag=etag,
-        checksums=checksum,
-        last_modified=outcome.last_modified,
-        encryption=upload.envelope,
+
+
+def _changes(
+    store: Store, bucket: BucketView, version: VersionView, draft: Draft, options: CopyOptions
+) -> bool:
+    return (
+        options.metadata_directive == "REPLACE"
+        or options.replaces_tags
+        or options.checksum_algorithm is not None
+        or _REDIRECT in draft.headers
+        or draft.is_class_named
+        or draft.storage_class != version.storage_class
+        or version.encryption is not None
+        or data_keys.choose(store, bucket, draft.encryption) is not None
     )
 
 
-class PlannedCopy:
-    """A whole-object copy whose `row` the caller commits, possibly together with others.
-
-    Within a bucket the copy keeps the version's storage policy. Shared bytes have no size limit.
-    An SSE-C object is copied as ciphertext, and stays under its key.
-    """
-
-    def __init__(self, store: Store, source: Found, target: Found, key: str, draft: Draft) -> None:
-        version, bucket = source.version, target.bucket
-        assert version is not None
-        assert bucket is not None
-        assert source.bucket is not None
-        check_object(key, draft)
-        self._source, self._version, self._bucket = source, version, bucket
-        read.require_readable(source)
-        made = described(new_id(), target, key, draft)
-        self._wanted = data_keys.choose(store, bucket, draft.encryption)
-        self._keeps_bytes = _has_protection(version.encryption, self._wanted, None)
-        self.shares_bytes = (
-            self._keeps_bytes
-            and _is_shareable(version)
-            and (source.bucket.id == bucket.id or version.storage_policy == made["storage_policy"])
-        )
-        if not self.shares_bytes and version.size > MAX_COPY_BYTES:
-            raise InvalidRequest(
-                "Use a multipart copy for over 5 GiB to another storage policy or encryption."
-            )
-        self.row = Row("put", target, key, made, conditions=draft.conditions.as_json())
-
-    @asynccontextmanager
-    async def staged(self, store: Store) -> AsyncIterator[None]:
-        """Give the row its bytes. Commit it inside the block."""
-        row, version, bucket = self.row, self._version, self._bucket
-        if self._keeps_bytes:
-            envelope = await _shared_envelope(store, bucket, version, self._wanted)
-            row.body["encryption"] = envelope and envelope.to_json()
-            for column in ("size", "etag", "checksums", "parts"):
-                row.body[column] = getattr(version, column)
-            if self.shares_bytes:
-                row.body["extents"], row.shared = await _extents(store, version)
-                row.body["storage_policy"] = version.storage_policy
-                yield
-                return
-            policy, name = row.body["storage_policy"], row.body["id"]
-            async with aclosing(StoredBytes(store, self._source)) as stored:
-                taken = await store.intake.take(
-                    stored, Draft(), policy=policy, ack=bucket.ack, name=name
-                )
-        else:
-            draft = Draft(encryption=self._wanted)
-            async with aclosing(Copied(store, self._source, 0, version.size)) as body:
-                taken, _ = await take_version(store, bucket, row.body, body, draft)
-        with closing(taken):
-            row.body["extents"], row.fresh = taken.extents, taken.stored
-            yield
+def _inherit(draft: Draft, version: VersionView, options: CopyOptions) -> Draft:
+    """Add what the copy takes over from its source."""
+    if options.metadata_directive != "REPLACE":
+        kept = {name: value for name, value in version.headers.items() if name != _REDIRECT}
+        if _REDIRECT in draft.headers:
+            kept[_REDIRECT] = draft.headers[_REDIRECT]
+        draft = replace(draft, headers=kept, metadata=dict(version.metadata))
+    return draft if options.replaces_tags else replace(draft, tags=dict(version.tags))
 
 
-def _is_shareable(version: VersionView) -> bool:
-    return version.tiering.is_local and bool(version.locations or not version.size)
-
-
-def _has_protection(
-    source: Envelope | None, wanted: EncryptionRequest | None, source_key: bytes | None
-) -> bool:
-    """Whether the source's stored bytes are already protected as the copy must be."""
-    if source is None or wanted is None:
-        return source is None and wanted is None
-    if source.mode != wanted.mode:
-        return False
-    if wanted.mode == SSE_C:
-        return wanted.customer_key == source_key
-    return data_keys.key_name(wanted) == source.key
-
-
-async def _shared_envelope(
-    store: Store, bucket: BucketView, version: VersionView, wanted: EncryptionRequest | None
-) -> Envelope | None:
-    if version.encryption is None or wanted is None or wanted.mode == SSE_C:
-        return version.encryption
-    await data_keys.wrapping_key(store, bucket, wanted)  # the target's tenant must have the key
-    return data_keys.labelled(await data_keys.rewrap(store, version.encryption), wanted)
-
-
-def _may_share(version: VersionView, storage_policy: str, start: int, stop: int) -> bool:
-    if version.storage_policy != storage_policy or not _is_shareable(version):
-        return False
-    pieces = len(extents.cut(_located(version), start, stop))
-    return pieces <= _FEW_EXTENTS + (stop - start) // _BYTES_PER_EXTENT
-
-
-def _has(version: VersionView, algorithm: str | None) -> bool:
-    """Whether the checksum asked for is known of the whole object."""
-    kept = version.checksums
-    if algorithm is None:
-        return True
-    return kept is not None and kept["algorithm"] == algorithm and kept["type"] == "FULL_OBJECT"
-
-
-async def _commit_shared(
-    store: Store, version: VersionView, row: Row, target: Found, start: int, stop: int
-) -> Outcome:
-    """Commit a row over the source's own bytes; look where they are again while they are moved."""
-    for _ in range(_ATTEMPTS):
-        whole, epochs = await _extents(store, version)
-        shared = extents.cut(whole, start, stop)
-        row.body["extents"] = shared
-        row.shared = {one[0]: epochs[one[0]] for one in shared}
-        outcome = await store.commit(row, target)
-        if outcome.outcome == "done":
-            return outcome
-        if outcome.outcome != "closed":
-            raise refusal(outcome, row)
-    raise SlowDown()
-
-
-async def _extents(
-    store: Store, version: VersionView
-) -> tuple[list[extents.ExtentRow], dict[UUID, int]]:
-    """Where the bytes are, and the epoch of each segment's layout that has them.
-
-    A later layout holds only what was still named when it was written: the commit refuses it.
-    """
-    found, epochs = await queries.extents_of(store.lanes, version.id)
-    if sum(row[4] for row in found) == version.stored_size:
-        return found, epochs
-    # The source was deleted since: its bytes may still be where they were then.
-    return _located(version), {one.segment_id: one.epoch for one in version.locations}
-
-
-def _located(version: VersionView) -> list[extents.ExtentRow]:
-    return [
-        (one.segment_id, one.offset, one.record_size, one.skip, one.length)
-        for one in version.locations
-    ]
-
-
-async def _digests(
-    store: Store, source: Found, start: int, stop: int, draft: Draft
-) -> tuple[str, dict[str, Any]]:
-    async with aclosing(Copied(store, source, start, stop)) as body:
-        with Hashing(draft, store.intake.threads, store.intake.together) as hashing:
-            while piece := await body.read():
-                await hashing.feed(piece)
-            return await hashing.verify(replace(draft, sha256=None), {})
+def _shown_version(found: Found) -> str | None:
+    bucket, version = found.bucket, found.version
+    return version.wire_id if bucket and version and bucket.versioning else None

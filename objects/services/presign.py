@@ -19,6 +19,7 @@ from core.config import config
 from core.errors import AccessDenied, ConfigurationError, InvalidArgument
 from core.signing.sigv4_client import Signer
 from objects.access.authorization import authorize
+from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.store import Store
@@ -26,11 +27,11 @@ from objects.values import wire
 from tenants.principal import SYSTEM, Caller, is_access_key
 
 MAX_EXPIRES_S = 604_800
-ACTIONS = {
-    "GET": "s3:GetObject",
-    "HEAD": "s3:GetObject",
-    "PUT": "s3:PutObject",
-    "DELETE": "s3:DeleteObject",
+OPERATIONS = {
+    "GET": "GetObject",
+    "HEAD": "HeadObject",
+    "PUT": "PutObject",
+    "DELETE": "DeleteObject",
 }
 
 
@@ -57,26 +58,18 @@ async def presign(
     content_type: str | None = None,
 ) -> PresignedUrl:
     """Sign a request that the requester could make now."""
-    action, query, headers = ACTIONS[method], {}, {}
+    query, headers = {}, {}
     if version_id is not None:
         if method == "PUT":
             raise InvalidArgument("A PUT cannot name a version.", argument_name="version_id")
         wire.version_id(version_id)
-        action, query = f"{action}Version", {"versionId": version_id}
+        query = {"versionId": version_id}
     if content_type is not None:
         if method != "PUT":
             raise InvalidArgument("Only a PUT has a content type.", argument_name="content_type")
         headers = {"content-type": content_type}
-    found = await authorize(
-        store,
-        who.credential,
-        action,
-        bucket,
-        key,
-        version_id=version_id,
-        wants_version=method in ("GET", "HEAD"),
-        client=who.client,
-    )
+    parameters = Parameters(version_id=version_id)
+    found = await authorize(store, who, OPERATIONS[method], bucket, key, parameters)
     return sign(found, method, key, endpoint, expires_s, query, headers)
 
 

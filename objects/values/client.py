@@ -7,14 +7,17 @@ from typing import Protocol
 
 
 class Client(Protocol):
-    """An HTTP request, with S3's names for its lower-case headers and its query parameters."""
+    """An HTTP request, with lower-case header names. None means that a fact is not known."""
 
     peer: str
     secure: bool
     headers: dict[str, str]
-    query: dict[str, str]
+    tls_version: str | None
     auth_type: str | None
     signature_version: str | None
+    signature_age_ms: int | None
+    # What a verified signature covers in place of the body: its SHA-256, or a constant.
+    payload_hash: str | None
 
 
 @dataclass(kw_only=True, slots=True)
@@ -23,7 +26,9 @@ class ClientInfo:
 
     peer: str = ""
     secure: bool = False
+    headers: dict[str, str] = field(default_factory=dict)
+    tls_version: str | None = None
     auth_type: str | None = None
     signature_version: str | None = None
-    headers: dict[str, str] = field(default_factory=dict)
-    query: dict[str, str] = field(default_factory=dict)
+    signature_age_ms: int | None = None
+    payload_hash: str | None = None

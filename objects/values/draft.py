@@ -66,6 +66,7 @@ class Draft:
     metadata: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
     storage_class: str = "STANDARD"
+    is_class_named: bool = False  # by the request, even if it is the default
     acl: str | None = None  # `Acl.dumps()`
     content_md5: bytes | None = None  # raw digest
     sha256: str | None = None  # hex digest the client signed
@@ -89,3 +90,4 @@ class Written:
     checksums: dict[str, str] | None
     last_modified: datetime
     encryption: Envelope | None = None
+    expiration: str | None = None  # the value of x-amz-expiration

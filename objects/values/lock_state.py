@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from buckets.configuration.object_lock import MODES
@@ -76,15 +75,6 @@ class Lock(NamedTuple):
     @property
     def is_retained(self) -> bool:
         return self.until is not None and self.until > clock.now()
-
-    def condition_keys(self) -> dict[str, str | None]:
-        """What policies see of a request that sets this lock."""
-        headers = self.headers()
-        keys = {name.replace("x-amz-", "s3:"): headers.get(name) for name in HEADERS}
-        days = self.until and math.ceil((self.until - clock.now()) / timedelta(days=1))
-        return keys | {
-            "s3:object-lock-remaining-retention-days": None if days is None else str(days)
-        }
 
 
 UNLOCKED = Lock()

@@ -14,6 +14,7 @@ from core.errors import EntityTooLarge, IncompleteBody, InvalidRequest, InvalidU
 from core.io import progress
 from core.io.streams import PIECE, SMALL
 from rest.transfers import RAW_HEADERS
+from rest.views import TLS_VERSION
 
 Message = dict[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -68,6 +69,7 @@ class Exchange:
             "SERVER_NAME": scope["server"][0],
             "SERVER_PORT": str(scope["server"][1]),
             "SERVER_PROTOCOL": f"HTTP/{scope['http_version']}",
+            TLS_VERSION: scope.get("tls_version"),
             "wsgi.url_scheme": scope["scheme"],
             "wsgi.input": content,
             "wsgi.errors": sys.stderr,

@@ -172,7 +172,7 @@ class Importer:
             check_standing(caller)
         bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)
         if versioning and not bucket.versioning:
-            settings.require(bucket, "s3:PutBucketVersioning")
+            settings.require(bucket, "PutBucketVersioning")
             control.set_versioning(bucket.id, versioning, actor=_ACTOR)
         if phase == "copy":
             settings.prepare(self._client, bucket, _ACTOR)

@@ -21,6 +21,8 @@ from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core.errors import StoreError
+from objects.access.operations import OPERATIONS
+from objects.access.parameters import Parameters
 from objects.models import Version
 from replication import permissions
 from replication.errors import reason_of
@@ -37,24 +39,26 @@ _LEFT_BEHIND = {
 }
 
 
-_ACTIONS = {
-    "public access block": "s3:PutBucketPublicAccessBlock",
-    "policy": "s3:PutBucketPolicy",
-    "encryption": "s3:PutEncryptionConfiguration",
-    "object lock": "s3:PutBucketObjectLockConfiguration",
-    "tags": "s3:PutBucketTagging",
-    "CORS": "s3:PutBucketCORS",
-    "lifecycle": "s3:PutLifecycleConfiguration",
+_OPERATIONS = {
+    "public access block": "PutPublicAccessBlock",
+    "policy": "PutBucketPolicy",
+    "encryption": "PutBucketEncryption",
+    "object lock": "PutObjectLockConfiguration",
+    "tags": "PutBucketTagging",
+    "CORS": "PutBucketCors",
+    "lifecycle": "PutBucketLifecycleConfiguration",
 }
 
 
-def require(bucket: BucketView, action: str, tags: Mapping[str, str] | None = None) -> None:
+def require(bucket: BucketView, operation: str, tags: Mapping[str, str] | None = None) -> None:
     """Raise `AccessDenied` unless the tenant may change this setting.
 
     The policy is the one in `bucket`, so an imported policy does not stop the settings after it.
     """
     root = delegating.load(delegating.of_root(bucket.tenant_id))
-    permissions.require_of(root, INTERNAL, bucket, None, [Permission(action, tags=tags or {})])
+    action = OPERATIONS[operation].needs[0].action
+    wanted = Permission(action, operation=operation, parameters=Parameters(tags=tags))
+    permissions.require_of(root, INTERNAL, bucket, None, [wanted])
 
 
 def prepare(client: Any, bucket: BucketView, actor: str) -> None:
@@ -63,13 +67,13 @@ def prepare(client: Any, bucket: BucketView, actor: str) -> None:
         answer = read(client, "get_object_lock_configuration", bucket.name)
         is_enabled = answer.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled")
         if is_enabled and not bucket.object_lock:
-            require(bucket, _ACTIONS["object lock"])
+            require(bucket, _OPERATIONS["object lock"])
             control.set_object_lock(bucket.id, None, actor=actor)
     with suppress(StoreError, ClientError):
         answer = read(client, "get_bucket_encryption", bucket.name)
         default = _encryption(answer) if answer else None
         if default and default.KIND not in bucket.documents:
-            require(bucket, _ACTIONS["encryption"])
+            require(bucket, _OPERATIONS["encryption"])
             control.configure(bucket.id, default, actor=actor)
 
 
@@ -87,7 +91,7 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                     continue
                 if document.KIND not in bucket.documents:
                     tags = document.tags if isinstance(document, BucketTags) else None
-                    require(bucket, _ACTIONS[name], tags)
+                    require(bucket, _OPERATIONS[name], tags)
                     is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
                     if is_public and "public access block" in left_out:
                         left_out[name] = "It is public, and the public access block was left out."

@@ -16,9 +16,10 @@ from buckets.values import BucketView
 from core.db.pools import MISC
 from core.errors import IncompleteBody
 from core.io.streams import EMPTY
-from objects.services.versions import tagging
+from objects.access.parameters import Parameters
+from objects.engine.amending import amend
 from objects.store import Store
-from objects.values.validation import STORED_HEADERS
+from objects.values.validation import STORED_HEADERS, object_tags
 from replication import inventory, permissions, receive
 from replication.destination_access import Writer
 from replication.errors import Refused
@@ -177,9 +178,13 @@ class Copy:
         for wire_id in (manifest.identity.hex, "null"):
             found = await self._principal.look_up(store, self._bucket, key, wire_id)
             if (old := found.version) is not None and old.id == manifest.identity:
-                needed = [replace(one, tags=tags, version=old) for one in wanted]
+                given = Parameters(version_id=wire_id, tags=tags)
+                needed = [
+                    replace(one, operation="PutObjectTagging", parameters=given, version=old)
+                    for one in wanted
+                ]
                 permissions.require(found, INTERNAL, key, needed)
-                await tagging.put(store, found, key, tags)
+                await amend(store, found, key, {"tags": object_tags(tags.items())})
 
     async def _is_here(self, manifest: Manifest) -> bool:
         return bool(await self._store.lanes.fetch(MISC, _IS_HERE, (manifest.identity,)))

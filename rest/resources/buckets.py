@@ -7,23 +7,18 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from buckets.configuration.access import OWNERSHIPS, OwnershipControls
+from buckets.configuration.access import OWNERSHIPS
 from buckets.configuration.acl import CANNED, Acl
-from buckets.configuration.document import Document
-from buckets.configuration.tags import BucketTags
-from buckets.models import FAST, STRICT, Bucket
+from buckets.models import FAST, STRICT
 from core.config import config
 from core.errors import InvalidLocationConstraint
 from core.names import check_bucket_name
 from objects.services import buckets
-from objects.services.versions.locking import authorize_locked_bucket
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import DataView
+from rest.views import DataView, call
 from tenants.models import Role
-
-_S3_HEADERS = {"acl": "x-amz-acl", "ownership": "x-amz-object-ownership"}
 
 
 class BucketSerializer(Shape):
@@ -55,9 +50,7 @@ class BucketListView(DataView):
     def get(self, request: Request) -> Response:
         """List the tenant's buckets by name."""
         query = self.query(BucketQuery)
-        caller = self.authorize("s3:ListAllMyBuckets", None).caller
-        assert caller is not None
-        rows = Bucket.objects.filter(tenant_id=caller.tenant_id, name__startswith=query["prefix"])
+        rows = call(buckets.own_rows, self.requester).filter(name__startswith=query["prefix"])
         return paginate(rows, BucketSerializer, query, "name")
 
 
@@ -66,7 +59,7 @@ class BucketView(DataView):
     @extend_schema(responses=BucketSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """Describe a bucket."""
-        return Response(BucketSerializer(self.authorize("s3:ListBucket", bucket).bucket).data)
+        return Response(BucketSerializer(call(buckets.get, self.requester, bucket)).data)
 
     @extend_schema(
         request=NewBucketSerializer, responses={200: BucketSerializer, 201: BucketSerializer}
@@ -77,26 +70,15 @@ class BucketView(DataView):
         given = self.body(NewBucketSerializer)
         if given.get("region") not in (None, config().s3.region):
             raise InvalidLocationConstraint(f"The region is {config().s3.region}.", field="region")
-        storage = {name: given[name] for name in given.keys() & {"storage_policy", "ack"}}
-        if storage:
+        if given.keys() & {"storage_policy", "ack"}:
             self.identity.require(Role.OPERATOR)
-        headers = {header: given[name] for name, header in _S3_HEADERS.items() if name in given}
-        client = self.client(headers=headers)
-        found = self.authorize("s3:CreateBucket", bucket, client=client, tags=given.get("tags"))
-        documents: list[Document] = []
-        if "acl" in given:
-            documents.append(Acl.from_canned(given["acl"]))
-        if "ownership" in given:
-            documents.append(OwnershipControls(given["ownership"]))
-        if given.get("tags"):
-            documents.append(BucketTags(given["tags"]))
-        if given["object_lock"]:
-            authorize_locked_bucket(found, client)
-        created = buckets.create(found, documents, object_lock=given["object_lock"], **storage)
-        return Response(BucketSerializer(created).data, status=200 if found.bucket else 201)
+        acl = Acl.from_canned(given.pop("acl")) if "acl" in given else None
+        wanted = buckets.NewBucket(acl=acl, location=given.pop("region", None), **given)
+        created, is_new = call(buckets.create, self.requester, bucket, wanted)
+        return Response(BucketSerializer(created).data, status=201 if is_new else 200)
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, bucket: str) -> Response:
         """Delete an empty bucket."""
-        buckets.delete(self.authorize("s3:DeleteBucket", bucket))
+        call(buckets.delete, self.requester, bucket)
         return Response(status=204)

@@ -10,7 +10,6 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from buckets import control
 from buckets.configuration.access import (
     OWNERSHIPS,
     BucketPolicy,
@@ -23,16 +22,13 @@ from buckets.configuration.tags import BucketTags
 from buckets.grantees import describe_acl
 from buckets.models import ENABLED, FAST, STRICT, SUSPENDED, Bucket
 from buckets.values import BucketView
-from objects.access.authorization import require
-from objects.metadata.found import Found
 from objects.services import buckets
-from objects.values.client import Client
-from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
-from rest.configuration import Json, Storage, document, part
+from rest.acls import AclSerializer, parse_acl, render_acl
+from rest.configuration import Change, Json, Storage, document, part
 from rest.resources.lifecycle import RetentionSerializer, parse_retention
 from rest.router import route
 from rest.serializers import Shape, TagsSerializer, Text
-from rest.views import DataView
+from rest.views import DataView, call
 from tenants.models import Role
 from tenants.policy.parser import VERSIONS
 
@@ -97,27 +93,23 @@ def _read_versioning(bucket: BucketView) -> Json:
     }
 
 
-def _write_versioning(found: Found, bucket: BucketView, given: Json) -> None:
-    if given["enabled"] or bucket.versioning:
-        buckets.set_versioning(found, ENABLED if given["enabled"] else SUSPENDED)
-    if limits := parse_retention(given):
-        buckets.configure(found, limits)
-    else:
-        buckets.unconfigure(found, VersionRetention)
+def _write_versioning(change: Change, given: Json) -> BucketView:
+    return call(
+        buckets.set_versioning,
+        change.who,
+        change.bucket,
+        ENABLED if given["enabled"] else SUSPENDED,
+        change.precondition,
+        limits=parse_retention(given),
+    )
 
 
-def _authorize_limits(found: Found, client: Client, bucket: BucketView, given: Json) -> None:
-    """Limits on versions delete data, as lifecycle rules do."""
-    if parse_retention(given) != bucket.configuration.get(VersionRetention):
-        require(found, client, "s3:PutLifecycleConfiguration")
-
-
-def _parse_policy(given: Json, bucket: BucketView) -> BucketPolicy:
+def _parse_policy(given: Json, bucket: str) -> BucketPolicy:
     text = json.dumps(given, ensure_ascii=False, separators=(",", ":"))
-    return BucketPolicy.loads(text, bucket.name)
+    return BucketPolicy.loads(text, bucket)
 
 
-def _parse_cors(given: Json, bucket: BucketView) -> CorsConfiguration:
+def _parse_cors(given: Json, bucket: str) -> CorsConfiguration:
     return CorsConfiguration([CorsRule(**rule) for rule in given["rules"]])
 
 
@@ -126,77 +118,62 @@ def _read_storage(bucket: BucketView) -> Json:
     return {"storage_policy": bucket.storage_policy, "ack": bucket.ack, "follows_default": follows}
 
 
-def _write_storage(found: Found, bucket: BucketView, given: Json) -> None:
-    name = given["storage_policy"]
-    # A client that edits only the policy sends `follows_default` back as it read it.
-    if given.get("follows_default") and name == bucket.storage_policy:
-        name = None if _read_storage(bucket)["follows_default"] else control.FOLLOW_DEFAULT
-    actor = buckets.actor_of(found)
-    control.set_durability(bucket.id, storage_policy=name, ack=given.get("ack"), actor=actor)
+def _write_storage(change: Change, given: Json) -> BucketView:
+    name = given.pop("storage_policy")
+    return call(buckets.set_storage, change.who, change.bucket, name, change.precondition, **given)
 
 
 part(
     "versioning",
     VersioningSerializer,
     Storage(_read_versioning, _write_versioning),
-    "s3:GetBucketVersioning",
-    "s3:PutBucketVersioning",
-    check=_authorize_limits,
+    "GetBucketVersioning",
 )
 part(
     "acl",
     AclSerializer,
     Storage(
         lambda bucket: render_acl(describe_acl(bucket.configuration.acl, bucket)),
-        lambda found, _, given: buckets.configure(found, parse_acl(given)),
+        lambda change, given: change.configure(parse_acl(given)),
     ),
-    "s3:GetBucketAcl",
-    "s3:PutBucketAcl",
-    headers=acl_headers,
+    "GetBucketAcl",
 )
 part(
     "policy",
     PolicySerializer,
     document(BucketPolicy, _parse_policy, lambda policy: json.loads(policy.text)),
-    "s3:GetBucketPolicy",
-    "s3:PutBucketPolicy",
-    delete_action="s3:DeleteBucketPolicy",
+    "GetBucketPolicy",
 )
 part(
     "cors",
     CorsSerializer,
     document(CorsConfiguration, _parse_cors, asdict),
-    "s3:GetBucketCORS",
-    "s3:PutBucketCORS",
+    "GetBucketCors",
 )
 part(
     "tags",
     TagsSerializer,
     document(BucketTags, lambda given, _: BucketTags(**given), asdict),
-    "s3:GetBucketTagging",
-    "s3:PutBucketTagging",
+    "GetBucketTagging",
 )
 part(
     "public-access",
     PublicAccessSerializer,
     document(PublicAccessBlock, lambda given, _: PublicAccessBlock(**given), asdict),
-    "s3:GetBucketPublicAccessBlock",
-    "s3:PutBucketPublicAccessBlock",
+    "GetPublicAccessBlock",
 )
 part(
     "ownership",
     OwnershipSerializer,
     document(OwnershipControls, lambda given, _: OwnershipControls(**given), asdict),
-    "s3:GetBucketOwnershipControls",
-    "s3:PutBucketOwnershipControls",
+    "GetBucketOwnershipControls",
 )
 # S3 has no action for this: the role decides who may change it.
 part(
     "storage",
     StorageSerializer,
     Storage(_read_storage, _write_storage),
-    "s3:ListBucket",
-    "s3:ListBucket",
+    "HeadBucket",
     change_role=Role.OPERATOR,
 )
 
@@ -206,6 +183,5 @@ class PolicyStatusView(DataView):
     @extend_schema(responses=PolicyStatusSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """Whether the bucket's policy or ACL makes it public."""
-        found = self.authorize("s3:GetBucketPolicyStatus", bucket)
-        assert found.bucket is not None
-        return Response({"is_public": found.bucket.configuration.is_public})
+        shown = call(buckets.get, self.requester, bucket, "GetBucketPolicyStatus")
+        return Response({"is_public": shown.configuration.is_public})

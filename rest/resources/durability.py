@@ -9,12 +9,13 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.access.absence import absence_error
+from objects.services import buckets
 from objects.services.reports import durability_report
+from objects.services.versions import read
 from rest.resources.objects import VersionQuery
 from rest.router import route
 from rest.serializers import Shape
-from rest.views import ApiView, DataView
+from rest.views import ApiView, DataView, call
 from storage_nodes.cluster import exposure
 from tenants.models import Role
 
@@ -109,14 +110,7 @@ class ObjectShardsView(DataView):
         return Response(durability_report.of_version(version), status=202)
 
     def _version(self, bucket: str, key: str, version_id: str | None) -> UUID:
-        action = "s3:GetObjectVersion" if version_id else "s3:GetObject"
-        client = self.client(query={"versionId": version_id} if version_id else None)
-        found = self.authorize(
-            action, bucket, key, version_id=version_id, wants_version=True, client=client
-        )
-        if found.version is None or found.version.is_marker:
-            raise absence_error(found, client, "GET", key)
-        return found.version.id
+        return call(read.locate, self.requester, bucket, key, version_id).id
 
 
 @route("buckets/<str:bucket>/redundancy")
@@ -124,9 +118,8 @@ class BucketRedundancyView(DataView):
     @extend_schema(responses=RedundancySerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The bucket's bytes at each level of redundancy."""
-        found = self.authorize("s3:ListBucket", bucket)
-        assert found.bucket is not None
-        return Response(durability_report.of_bucket(found.bucket.id))
+        found = call(buckets.get, self.requester, bucket)
+        return Response(durability_report.of_bucket(found.id))
 
 
 @route("cluster/redundancy")

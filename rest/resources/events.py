@@ -17,16 +17,14 @@ from buckets.configuration.notifications import (
     target_arn,
 )
 from buckets.values import BucketView
-from objects.metadata.found import Found
-from objects.services import buckets
 from objstore_events import delivery, replay, targets
 from objstore_events.models import EventTarget
 from objstore_events.senders import Destination
-from rest.configuration import Json, Storage, part
+from rest.configuration import Change, Json, Storage, part
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView
+from rest.views import ApiView, DataView, call
 
 
 class DestinationSerializer(Shape):
@@ -192,10 +190,7 @@ class BucketEventListView(DataView):
     @extend_schema(parameters=[PageQuery], responses=EventPageSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """Replay events from a cursor, from `now`, or from the oldest that is kept."""
-        self.authorize("s3:GetBucketNotification", bucket)
-        view = self.authorize("s3:ListBucketVersions", bucket).bucket
-        assert view is not None
-        return Response(asdict(replay.read(view, **self.query(PageQuery))))
+        return Response(asdict(call(replay.read, self.requester, bucket, **self.query(PageQuery))))
 
 
 def _read_rules(bucket: BucketView) -> Json:
@@ -204,17 +199,17 @@ def _read_rules(bucket: BucketView) -> Json:
     ).data
 
 
-def _write_rules(found: Found, bucket: BucketView, given: Json) -> None:
+def _write_rules(change: Change, given: Json) -> BucketView:
     rules = [
         NotificationRule(arn=target_arn(rule.pop("target")), **rule) for rule in given["rules"]
     ]
-    targets.configure(found, Notifications(rules))
+    wanted = Notifications(rules)
+    return call(targets.configure, change.who, change.bucket, wanted, change.precondition)
 
 
 part(
     "notifications",
     NotificationsSerializer,
-    Storage(_read_rules, _write_rules, lambda found: buckets.unconfigure(found, Notifications)),
-    "s3:GetBucketNotification",
-    "s3:PutBucketNotification",
+    Storage(_read_rules, _write_rules, lambda change: _write_rules(change, {"rules": []})),
+    "GetBucketNotificationConfiguration",
 )

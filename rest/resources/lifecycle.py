@@ -21,11 +21,11 @@ from buckets.configuration.lifecycle import (
     VersionRetention,
 )
 from core.errors import StoreError
-from objects.services.lifecycle.preview import preview
+from objects.services.lifecycle.preview import authorized_bucket, preview
 from rest.configuration import Json, document, part
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import DataView
+from rest.views import DataView, call
 
 
 def _number(least: int, most: int) -> serializers.IntegerField:
@@ -119,8 +119,7 @@ part(
         lambda given, _: LifecycleConfiguration(given["rules"]),
         lambda lifecycle: LifecycleSerializer(lifecycle).data,
     ),
-    "s3:GetLifecycleConfiguration",
-    "s3:PutLifecycleConfiguration",
+    "GetBucketLifecycleConfiguration",
 )
 
 
@@ -129,9 +128,7 @@ class LifecycleDryRunView(DataView):
     @extend_schema(request=DryRunSerializer, responses=DryRunResultSerializer)
     def post(self, request: Request, bucket: str) -> Response:
         """What the given rules and limits, or else the saved ones, would touch. Saves nothing."""
-        self.authorize("s3:PutLifecycleConfiguration", bucket)
-        view = self.authorize("s3:ListBucketVersions", bucket).bucket
-        assert view is not None
+        view = call(authorized_bucket, self.requester, bucket)
         given = self.body(DryRunSerializer)
         lifecycle = LifecycleConfiguration(given["rules"]) if "rules" in given else None
         return Response(asdict(preview(view, lifecycle, parse_retention(given), given.get("at"))))

@@ -10,9 +10,10 @@ from rest_framework.response import Response
 from buckets import control
 from buckets.models import Bucket
 from core.errors import NoSuchBucket
+from objects.services import buckets
 from rest.router import route
 from rest.serializers import Shape
-from rest.views import ApiView, DataView
+from rest.views import ApiView, DataView, call
 from tenants import limits
 from tenants.models import Role
 
@@ -65,8 +66,7 @@ class BucketLimitsView(DataView):
     @extend_schema(responses=LimitsSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The limits and usage of a bucket that the caller may list."""
-        found = self.authorize("s3:ListBucket", bucket).bucket
-        assert found is not None
+        found = call(buckets.get, self.requester, bucket)
         return Response(limits.describe(Bucket.objects.get(pk=found.id)))
 
     @extend_schema(request=LimitsSerializer, responses=LimitsSerializer)

@@ -46,12 +46,7 @@ class ObjectListView(DataView):
         if "at" in query:
             earlier = call(history.list_at, self.requester, bucket, after=after, **query)
             return Response(_render(earlier))
-        named = {name: query[name] for name in ("prefix", "delimiter") if name in query}
-        client = self.client(query=named | {"max-keys": str(query["limit"])})
-        found = self.authorize("s3:ListBucket", bucket, client=client)
-        assert found.bucket is not None
-        prefix, delimiter = query.get("prefix", ""), query.get("delimiter") or None
-        page = call(listing.list_objects, found.bucket, prefix, delimiter, after, query["limit"])
+        page = call(listing.list_objects, self.requester, bucket, after=after, **query)
         return Response(_render(page))
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
 
@@ -13,28 +12,27 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from buckets.grantees import describe_acl
 from core import clock
 from core.io.streams import Body
 from core.ranges import content_range, parse_range
-from objects.access import authorization
-from objects.access.absence import absence_error
-from objects.access.ownership import effective_acl, foreign_owner
-from objects.encryption.data_keys import check_customer_key
-from objects.metadata.found import Found, VersionView
 from objects.services.listings import history
-from objects.services.versions import delete, read, tagging, write
-from objects.services.versions.locking import authorize_bypass, visible_lock
+from objects.services.versions import acls, delete, read, tagging, write
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import READ_HEADERS, judge_read, still_applies
 from objects.values.draft import Conditions
 from objects.values.lock_state import BYPASS
-from objects.values.validation import check_object
 from rest import transfers
-from rest.acls import AclSerializer, acl_headers, parse_acl, render_acl
+from rest.acls import AclSerializer, parse_acl, render_acl
 from rest.fields import Instant
-from rest.object_headers import PUT_OPTIONS, cache_headers, describe, draft_of, options_of
+from rest.object_headers import (
+    PUT_OPTIONS,
+    bypasses_governance,
+    cache_headers,
+    describe,
+    draft_of,
+    options_of,
+)
 from rest.router import route
 from rest.serializers import Shape, TagsSerializer, Text
 from rest.views import DataView, call
@@ -72,41 +70,16 @@ _READ_PARAMETERS: list[Any] = [
 ]
 
 
-class ExistingObjectView(DataView):
-    def find(
-        self,
-        action: str,
-        bucket: str,
-        key: str,
-        *,
-        headers: Mapping[str, str] | None = None,
-        tags: Mapping[str, str] | None = None,
-        has_version_action: bool = True,
-    ) -> tuple[Found, VersionView]:
-        """Authorize an action on the version that the query selects, which must exist."""
-        query = self.query(ReadQuery if action == "s3:GetObject" else VersionQuery)
-        if at := query.pop("at", None):
-            query["versionId"] = call(history.version_id_at, self.requester, bucket, key, at)
-        version_id = query.get("versionId")
-        client = self.client(headers=headers, query=query)
-        found = self.authorize(
-            action.replace("Object", "ObjectVersion")
-            if version_id and has_version_action
-            else action,
-            bucket,
-            key,
-            version_id=version_id,
-            wants_version=True,
-            client=client,
-            tags=tags,
-        )
-        if found.version is None or found.version.is_marker:
-            raise absence_error(found, client, str(self.request.method), key)
-        return found, found.version
+class VersionedView(DataView):
+    @property
+    def version_id(self) -> str | None:
+        """The version that the query names."""
+        named: str | None = self.query(VersionQuery).get("versionId")
+        return named
 
 
 @route("buckets/<str:bucket>/objects/<key:key>")
-class ObjectView(ExistingObjectView):
+class ObjectView(VersionedView):
     streams_body = True
 
     @extend_schema(
@@ -115,17 +88,17 @@ class ObjectView(ExistingObjectView):
     def get(self, request: Request, bucket: str, key: str) -> HttpResponseBase:
         """Download an object or a range of it. HEAD returns only the headers."""
         sent = transfers.headers_of(request)
-        conditions = {name: sent[name] for name in sent.keys() & {*READ_HEADERS, *sse.CUSTOMER}}
-        found, version = self.find("s3:GetObject", bucket, key, headers=conditions)
-        client = self.client(headers=conditions)
-        customer_key = sse.customer_key(client)
-        check_customer_key(version.encryption, customer_key)
+        query = self.query(ReadQuery)
+        version_id = query.get("versionId")
+        if "at" in query:
+            version_id = call(history.version_id_at, self.requester, bucket, key, query["at"])
+        customer_key = sse.customer_key(self.client(sent))
+        readable = call(read.find, self.requester, bucket, key, version_id, customer_key)
+        version = readable.version
         etag, modified = version.etag, version.last_modified
         repeated = tuple(cache_headers(version).items())
         judge_read(sent, etag=etag, last_modified=modified, now=clock.now(), repeated=repeated)
-        status, headers, part = 200, describe(version), None
-        headers |= sse.describe(version.encryption, customer_key)
-        headers |= visible_lock(found, client).headers()
+        status, headers, part = 200, describe(readable), None
         if still_applies(sent.get("if-range", f'"{etag}"'), etag=etag, last_modified=modified):
             part = parse_range(sent.get("range"), version.size)
         if part is not None:
@@ -134,7 +107,7 @@ class ObjectView(ExistingObjectView):
             headers["content-length"] = str(len(part))
         if request.method == "HEAD":
             return HttpResponse(status=status, headers=headers)
-        reading = call(read.open, found, part, customer_key)
+        reading = call(readable.open, part)
         if reading.whole is not None:
             return HttpResponse(bytes(reading.whole), status=status, headers=headers)
         return transfers.Download(reading, status=status, headers=headers)
@@ -148,17 +121,16 @@ class ObjectView(ExistingObjectView):
         """Store the request's body. `x-amz-meta-NAME` headers become the object's metadata."""
         self.query(Shape)
         sent = transfers.headers_of(request)
-        client = self.client(headers=options_of(sent, PUT_OPTIONS))
-        draft = draft_of(sent, client)
-        found = self.authorize("s3:PutObject", bucket, key, client=client, tags=draft.tags)
-        authorization.require_for_draft(found, client, key, draft)
-        check_object(key, draft)
+        draft = draft_of(sent, self.client(options_of(sent, PUT_OPTIONS)))
+        put = call(write.prepare, self.requester, bucket, key, draft)
 
         async def store_body(store: Store, body: Body) -> HttpResponse:
-            written = await write.put(store, found, key, body, draft)
+            written = await put(body)
             stored = {"bucket": bucket, "key": key, "size": body.length, **asdict(written)}
             headers = {"ETag": f'"{written.etag}"'}
             headers |= sse.describe(written.encryption, draft.customer_key)
+            if written.expiration is not None:
+                headers["x-amz-expiration"] = written.expiration
             return JsonResponse(StoredObjectSerializer(stored).data, headers=headers)
 
         return transfers.receive(request, store_body, self.logged)
@@ -166,14 +138,11 @@ class ObjectView(ExistingObjectView):
     @extend_schema(parameters=[VersionQuery, *_headers("if-match", BYPASS)], responses={204: None})
     def delete(self, request: Request, bucket: str, key: str) -> Response:
         """Delete an object, or one of its versions for good."""
-        version_id = self.query(VersionQuery).get("versionId")
+        named = (bucket, key, self.version_id)
         options = options_of(transfers.headers_of(request), ["if-match", BYPASS])
-        action = "s3:DeleteObjectVersion" if version_id else "s3:DeleteObject"
-        client = self.client(headers=options)
-        found = self.authorize(action, bucket, key, version_id=version_id, client=client)
         conditions = Conditions(if_match=options.get("if-match"))
-        bypass = version_id is not None and authorize_bypass(found, client, key)
-        deleted = call(delete.delete, found, key, version_id, conditions, bypass_governance=bypass)
+        bypass = bypasses_governance(options)
+        deleted = call(delete.delete, self.requester, *named, conditions, bypass_governance=bypass)
         headers = {"x-amz-delete-marker": "true"} if deleted.is_marker else {}
         if deleted.version_id:
             headers["x-amz-version-id"] = deleted.version_id
@@ -182,46 +151,39 @@ class ObjectView(ExistingObjectView):
 
 @route("buckets/<str:bucket>/object-tags/<key:key>")
 @extend_schema(parameters=[VersionQuery])
-class ObjectTagsView(ExistingObjectView):
+class ObjectTagsView(VersionedView):
     @extend_schema(responses=TagsSerializer)
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Read an object's tags."""
-        _, version = self.find("s3:GetObjectTagging", bucket, key)
-        return Response({"tags": version.tags})
+        selected = call(tagging.get, self.requester, bucket, key, self.version_id)
+        return Response({"tags": selected.version.tags})
 
     @extend_schema(request=TagsSerializer, responses=TagsSerializer)
     def put(self, request: Request, bucket: str, key: str) -> Response:
         """Replace an object's tags."""
         tags = self.body(TagsSerializer)["tags"]
-        found, _ = self.find("s3:PutObjectTagging", bucket, key, tags=tags)
-        call(tagging.put, found, key, tags)
+        call(tagging.put, self.requester, bucket, key, self.version_id, tags)
         return Response({"tags": tags})
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, bucket: str, key: str) -> Response:
         """Remove an object's tags."""
-        found, _ = self.find("s3:DeleteObjectTagging", bucket, key)
-        call(tagging.put, found, key, {})
+        call(tagging.delete, self.requester, bucket, key, self.version_id)
         return Response(status=204)
 
 
 @route("buckets/<str:bucket>/object-acl/<key:key>")
 @extend_schema(parameters=[VersionQuery])
-class ObjectAclView(ExistingObjectView):
+class ObjectAclView(VersionedView):
     @extend_schema(responses=AclSerializer)
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Read an object's ACL."""
-        found, version = self.find("s3:GetObjectAcl", bucket, key)
-        assert found.bucket is not None
-        acl, owner = effective_acl(found.bucket, version), foreign_owner(found.bucket, version)
-        return Response(render_acl(describe_acl(acl, found.bucket, owner)))
+        _, shown = call(acls.get, self.requester, bucket, key, self.version_id)
+        return Response(render_acl(shown))
 
     @extend_schema(request=AclSerializer, responses=AclSerializer)
     def put(self, request: Request, bucket: str, key: str) -> Response:
         """Replace an object's ACL."""
-        given = self.body(AclSerializer)
-        found, version = self.find("s3:PutObjectAcl", bucket, key, headers=acl_headers(given))
-        assert found.bucket is not None
-        acl, owner = parse_acl(given, of_object=True), foreign_owner(found.bucket, version)
-        call(tagging.put_acl, found, key, acl)
-        return Response(render_acl(describe_acl(acl, found.bucket, owner)))
+        acl = parse_acl(self.body(AclSerializer), of_object=True)
+        _, shown = call(acls.put, self.requester, bucket, key, self.version_id, acl)
+        return Response(render_acl(shown))

@@ -20,7 +20,7 @@ from rest.views import DataView, call
 class PresignSerializer(Shape):
     bucket = serializers.CharField(max_length=63)
     key = Key()
-    operation = AnyCaseChoice(list(presign.ACTIONS), default="GET")
+    operation = AnyCaseChoice(list(presign.OPERATIONS), default="GET")
     expires = url_lifetime()
     version_id = serializers.CharField(required=False)
     content_type = serializers.RegexField(

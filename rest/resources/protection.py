@@ -12,19 +12,15 @@ from rest_framework.response import Response
 from buckets.configuration.encryption import ALGORITHMS, BucketEncryption
 from buckets.configuration.object_lock import MODES, DefaultRetention
 from buckets.values import BucketView
-from core.errors import InvalidArgument, InvalidBucketState
-from core.names import check_key
-from objects.access import authorization
-from objects.metadata.found import Found
+from core.errors import InvalidArgument
 from objects.services import buckets
 from objects.services.versions import locking as service
-from objects.values.client import Client
 from objects.values.lock_state import BYPASS, Lock, future_date
 from rest import transfers
-from rest.configuration import Json, Storage, document, part
+from rest.configuration import Change, Json, Storage, document, part
 from rest.fields import Instant
-from rest.object_headers import options_of
-from rest.resources.objects import ExistingObjectView, VersionQuery
+from rest.object_headers import bypasses_governance, options_of
+from rest.resources.objects import VersionedView, VersionQuery
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import call
@@ -63,31 +59,30 @@ def _read_lock(bucket: BucketView) -> Json:
     return {"enabled": bucket.object_lock, **values}
 
 
-def _write_lock(found: Found, bucket: BucketView, given: Json) -> None:
+def _write_lock(change: Change, given: Json) -> BucketView:
     mode, days, years = (given.get(name) for name in ("mode", "days", "years"))
     is_empty = (mode, days, years) == (None, None, None)
-    default = None if is_empty else DefaultRetention(mode or "", days, years)
-    if given["enabled"]:
-        buckets.set_object_lock(found, default)
-    elif bucket.object_lock:
-        raise InvalidBucketState("Object lock cannot be turned off.", field="enabled")
-    elif default is not None:
-        raise InvalidArgument("A default retention needs object lock.", field="enabled")
+    return call(
+        buckets.set_object_lock,
+        change.who,
+        change.bucket,
+        None if is_empty else DefaultRetention(mode or "", days, years),
+        change.precondition,
+        enabled=given["enabled"],
+    )
 
 
 part(
     "encryption",
     EncryptionSerializer,
     document(BucketEncryption, lambda given, _: BucketEncryption(**given), asdict),
-    "s3:GetEncryptionConfiguration",
-    "s3:PutEncryptionConfiguration",
+    "GetBucketEncryption",
 )
 part(
     "object-lock",
     ObjectLockSerializer,
     Storage(_read_lock, _write_lock),
-    "s3:GetBucketObjectLockConfiguration",
-    "s3:PutBucketObjectLockConfiguration",
+    "GetObjectLockConfiguration",
 )
 
 
@@ -96,29 +91,13 @@ def _retention(lock: Lock) -> Response:
     return Response(ObjectRetentionSerializer(shown).data)
 
 
-class _LockView(ExistingObjectView):
-    def lock(self, action: str, bucket: str, key: str) -> Lock:
-        found, version = self.find(action, bucket, key, has_version_action=False)
-        service.require_enabled(found)
-        return version.lock
-
-    def look_up(self, bucket: str, key: str, options: list[str]) -> tuple[Found, Client]:
-        """For the services, which authorize the change themselves."""
-        query = self.query(VersionQuery)
-        headers = options_of(transfers.headers_of(self.request), options)
-        found = call(
-            authorization.look_up, self.credential, bucket, check_key(key), query.get("versionId")
-        )
-        return found, self.client(headers=headers, query=query)
-
-
 @route("buckets/<str:bucket>/object-retention/<key:key>")
 @extend_schema(parameters=[VersionQuery])
-class ObjectRetentionView(_LockView):
+class ObjectRetentionView(VersionedView):
     @extend_schema(responses=ObjectRetentionSerializer)
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Read a version's retention."""
-        return _retention(self.lock("s3:GetObjectRetention", bucket, key))
+        return _retention(call(service.get_retention, self.requester, bucket, key, self.version_id))
 
     @extend_schema(
         parameters=[OpenApiParameter(BYPASS, location="header")],
@@ -132,21 +111,32 @@ class ObjectRetentionView(_LockView):
         if (mode is None) != (until is None):
             raise InvalidArgument("Give both a mode and a date, or neither.", field="retain_until")
         lock = Lock(mode, until and future_date(until))
-        call(service.set_retention, *self.look_up(bucket, key, [BYPASS]), key, lock)
+        bypass = bypasses_governance(options_of(transfers.headers_of(request), [BYPASS]))
+        call(
+            service.set_retention,
+            self.requester,
+            bucket,
+            key,
+            self.version_id,
+            lock,
+            bypass_governance=bypass,
+        )
         return _retention(lock)
 
 
 @route("buckets/<str:bucket>/object-legal-hold/<key:key>")
 @extend_schema(parameters=[VersionQuery])
-class ObjectLegalHoldView(_LockView):
+class ObjectLegalHoldView(VersionedView):
     @extend_schema(responses=LegalHoldSerializer)
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Read a version's legal hold."""
-        return Response({"legal_hold": bool(self.lock("s3:GetObjectLegalHold", bucket, key).hold)})
+        hold = call(service.get_legal_hold, self.requester, bucket, key, self.version_id)
+        return Response({"legal_hold": bool(hold)})
 
     @extend_schema(request=LegalHoldSerializer, responses=LegalHoldSerializer)
     def put(self, request: Request, bucket: str, key: str) -> Response:
         """Place or remove a legal hold."""
         on = self.body(LegalHoldSerializer)["legal_hold"]
-        call(service.set_legal_hold, *self.look_up(bucket, key, []), key, on)
+        options_of(transfers.headers_of(request), [])
+        call(service.set_legal_hold, self.requester, bucket, key, self.version_id, on)
         return Response({"legal_hold": on})

@@ -9,18 +9,14 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from buckets import control
 from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
 from buckets.configuration.website import MAX_RULES, PROTOCOLS, RoutingRule, Website
 from buckets.values import BucketView
-from core.errors import AccessDenied
-from core.names import check_bucket_name
-from objects.services import buckets
 from objects.services.access_logs import targets
-from rest.configuration import Json, Storage, document, part
+from rest.configuration import Change, Json, Storage, document, part
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import DataView
+from rest.views import DataView, call
 
 
 def _text(help_text: str | None = None) -> Text:
@@ -58,7 +54,7 @@ class LogSourceSerializer(Shape):
     prefix = Text(default="", allow_blank=True)
 
 
-def _parse_website(given: Json, bucket: BucketView) -> Website:
+def _parse_website(given: Json, bucket: str) -> Website:
     rules = [RoutingRule(**rule) for rule in given.pop("rules", ())]
     return Website(**given, rules=rules)
 
@@ -68,24 +64,25 @@ def _read_logging(bucket: BucketView) -> Json | None:
     return None if settings is None else dict(LoggingSerializer(settings).data)
 
 
+def _write_logging(change: Change, settings: BucketLogging | None) -> BucketView:
+    return call(targets.configure, change.who, change.bucket, settings, change.precondition)
+
+
 part(
     "website",
     WebsiteSerializer,
     document(Website, _parse_website, asdict),
-    "s3:GetBucketWebsite",
-    "s3:PutBucketWebsite",
-    delete_action="s3:DeleteBucketWebsite",
+    "GetBucketWebsite",
 )
 part(
     "logging",
     LoggingSerializer,
     Storage(
         _read_logging,
-        lambda found, _, given: targets.configure(found, BucketLogging(**given)),
-        lambda found: targets.configure(found, None),
+        lambda change, given: _write_logging(change, BucketLogging(**given)),
+        lambda change: _write_logging(change, None),
     ),
-    "s3:GetBucketLogging",
-    "s3:PutBucketLogging",
+    "GetBucketLogging",
 )
 
 
@@ -95,11 +92,5 @@ class LogSourcesView(DataView):
     def post(self, request: Request, bucket: str) -> Response:
         """Add a statement to this bucket's policy that accepts another bucket's access log."""
         given = self.body(LogSourceSerializer)
-        found = self.authorize("s3:PutBucketPolicy", bucket)
-        prefix = BucketLogging(bucket, given["prefix"]).target_prefix
-        source = control.get(check_bucket_name(given["source_bucket"]))
-        assert found.bucket is not None
-        if source.tenant_id != found.bucket.tenant_id:
-            raise AccessDenied("For another tenant's bucket, edit the policy yourself.")
-        buckets.update(found, lambda target: targets.accepting_policy(target, source, prefix))
+        call(targets.accept_source, self.requester, bucket, given["source_bucket"], given["prefix"])
         return Response(status=204)

@@ -7,7 +7,6 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.access.absence import absence_error
 from objects.services.tiers import control, report, restore
 from rest.fields import Key
 from rest.pagination import page_of
@@ -119,18 +118,8 @@ class ArchiveRestoreView(DataView):
         """Make an archived object readable (202), or change when its restore expires (200)."""
         given = self.body(ArchiveRestoreSerializer)
         key, version_id = given["key"], given.get("version_id")
-        client = self.client(query={"versionId": version_id} if version_id else {})
-        found = self.authorize(
-            "s3:RestoreObject",
-            bucket,
-            key,
-            version_id=version_id,
-            wants_version=True,
-            client=client,
-        )
-        if found.version is None or found.version.is_marker:
-            raise absence_error(found, client, "POST", key)
-        return Response(status=202 if call(restore.request, found, given["days"]) else 200)
+        _, is_new = call(restore.request, self.requester, bucket, key, version_id, given["days"])
+        return Response(status=202 if is_new else 200)
 
 
 @route("buckets/<str:bucket>/reencode")

@@ -8,10 +8,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.errors import InvalidArgument
 from core.io.streams import Body
-from objects.access.requester import Requester
-from objects.services.multipart_uploads import concurrent_upload, multipart
+from objects.services.multipart_uploads import concurrent_upload
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values import lock_state as lock
@@ -79,7 +77,7 @@ class UploadListView(DataView):
         """Start an upload. PUT each part to its URL, then complete it."""
         given = self.body(NewUploadSerializer)
         options = options_of(transfers.headers_of(request), sse.MANAGED | lock.HEADERS)
-        client = self.client(headers=options)
+        client = self.client(options)
         draft = Draft(
             encryption=sse.parse_request(client),
             lock=lock.Lock.from_headers(options),
@@ -89,7 +87,7 @@ class UploadListView(DataView):
         )
         upload = call(
             concurrent_upload.initiate,
-            Requester(self.credential, client),
+            self.requester,
             given["bucket"],
             given["key"],
             draft,
@@ -129,23 +127,18 @@ class UploadPartView(DataView):
     @extend_schema(request={"application/octet-stream": bytes}, responses={204: None})
     def put(self, request: Request, upload_id: str, part_number: int) -> HttpResponse:
         """Store a part through the console port, instead of its presigned URL."""
-        upload, found = call(
-            concurrent_upload.authorize_part, self.requester, upload_id, part_number
-        )
-        self.count_against(found)
         sent = transfers.headers_of(request)
         options_of(sent, ())
-        size, draft = upload.size_of(part_number), Draft(content_md5=content_md5(sent))
+        draft = Draft(content_md5=content_md5(sent))
+        upload, put = call(
+            concurrent_upload.prepare_part, self.requester, upload_id, part_number, draft
+        )
 
         async def store_part(store: Store, body: Body) -> HttpResponse:
-            if body.length != size:
-                raise InvalidArgument(f"Part {part_number} must have {size} bytes.")
-            await multipart.upload_part(
-                store, found, upload.key, upload.s3_upload_id, part_number, body, draft
-            )
+            await put(body)
             return HttpResponse(status=204)
 
-        self.logged.bucket, self.logged.key = found.bucket, upload.key
+        self.logged.bucket_name, self.logged.key = upload.bucket, upload.key
         return transfers.receive(request, store_part, self.logged)
 
 

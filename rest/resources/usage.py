@@ -11,6 +11,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.models import Bucket
+from objects.services import buckets
 from objects.services.reports import usage
 from rest.owners import TenantQuery
 from rest.pagination import (
@@ -20,7 +21,7 @@ from rest.pagination import (
 )
 from rest.router import route
 from rest.serializers import Shape
-from rest.views import ApiView, DataView
+from rest.views import ApiView, DataView, call
 from tenants.models import Role
 
 
@@ -69,6 +70,5 @@ class BucketUsageView(DataView):
     @extend_schema(responses=UsageSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The usage of a bucket that the caller may list."""
-        found = self.authorize("s3:ListBucket", bucket).bucket
-        assert found is not None
+        found = call(buckets.get, self.requester, bucket)
         return Response(asdict(usage.of_buckets([found.id])[found.id]))

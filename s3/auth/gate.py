@@ -4,8 +4,8 @@ Here: which form of signature a request uses, what it must contain, whether it h
 known of key and bucket that is judged. Not here: the arithmetic of signatures (core.signing.sigv4),
 the judgement (s3.auth.judgement), bodies (s3.request.framing).
 
-Order of checks: form and clock, the key, the signature, the bucket, the expected owner, the right,
-the rate limits.
+Order of checks: form and clock, the key, the signature, the bucket, whether the operation could be
+allowed, the rate limits, the expected owner. The handler's service then authorizes the call.
 
 Promise: no call is refused upon what was remembered, and none is admitted upon it but where its
 commit checks every revision again (`Operation.rechecked`; ADR 0015).
@@ -14,7 +14,6 @@ commit checks every revision again (`Operation.rechecked`; ADR 0015).
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Protocol
 
 from core import clock
 from core.config import S3
@@ -32,19 +31,18 @@ from core.errors import (
 from core.hashing.checksums import EMPTY_SHA256
 from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
-from objects.access.authorization import check_standing
+from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
-from objects.rate_limits.limiter import RateLimiter
+from objects.services.admission import check_standing, screen
 from objects.services.presign import MAX_EXPIRES_S, signing_secret
-from s3.auth import signature_v2
-from s3.auth.judgement import Recheck, judge, judge_or_count, may_begin_again, usable_bucket
+from objects.store import Store
+from s3.auth import judgement, signature_v2
+from s3.auth.judgement import may_begin_again
 from s3.request import hoisted
 from s3.request.target import Hosts
 from s3.wire import Call
 from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
 
-# These commit nothing that could be decided once more.
-_READS = frozenset({"GET", "HEAD"})
 _NOT_TWICE = frozenset(
     {"authorization", "x-amz-date", "x-amz-content-sha256", "x-amz-security-token"}
 )
@@ -53,16 +51,6 @@ _HASH = "x-amz-content-sha256"
 TOKEN = "x-amz-security-token"
 
 Claim = sigv2.Claim | sigv4_claim.Claim
-
-
-class Looks(Protocol):
-    """What the gate needs of a store."""
-
-    limiter: RateLimiter
-
-    async def look(self, question: Question) -> Found: ...
-
-    def remembered(self, question: Question) -> Found | None: ...
 
 
 class Signature:
@@ -89,7 +77,7 @@ class Gate:
         self._accepts_v2 = settings.signature_v2
         self._hosts = Hosts(settings.domains)
 
-    async def admit(self, call: Call, store: Looks, repeated: frozenset[str]) -> None:
+    async def admit(self, call: Call, store: Store, repeated: frozenset[str]) -> None:
         """Fill in `found`, `caller`, `signature` and `payload_sha256`, or raise what refuses the
         call.
 
@@ -122,6 +110,8 @@ class Gate:
         except InvalidArgument as why:
             # Nobody learns of it before it is known who asks, and that the bucket is there.
             malformed, question = why, Question(access_key, call.bucket)
+        if "versionId" not in operation.query:
+            version_id = None
         found = None
         if claim is not None and operation.rechecked and not malformed and may_begin_again(call):
             found = store.remembered(question)
@@ -130,13 +120,9 @@ class Gate:
             found = call.found = await store.look(question)
             if claim is not None:
                 self._authenticate(call, claim, payload_hash, found.caller)
-            await judge_or_count(call, found, store.limiter)
-        call.found = found
-        await store.limiter.admit(call.caller, usable_bucket(call, found))
+        await judgement.admit(call, store, found, version_id)
         if malformed is not None:
             raise malformed
-        if call.method not in _READS:
-            found.check = Recheck(operation, call)
 
     def _claim(self, call: Call, repeated: frozenset[str]) -> tuple[Claim | None, str]:
         """Who says they signed this, checked for form and clock; None when nobody does."""
@@ -174,7 +160,7 @@ class Gate:
             claim = sigv2.parse_query(call.query)
         if claim.expires is None:
             given, _, signed_at = _request_time(call)
-            self._check_skew(given, signed_at)
+            call.signature_age_ms = self._check_skew(given, signed_at)
         elif (now := clock.timestamp()) > int(claim.expires):
             raise AccessDenied(
                 "Request has expired", expires=_iso(int(claim.expires)), server_time=_iso(now)
@@ -193,11 +179,12 @@ class Gate:
                 f"Invalid credential date {claim.day!r}; it is not that of x-amz-date.",
                 region=self._region,
             )
-        self._check_skew(given, signed_at)
+        call.signature_age_ms = self._check_skew(given, signed_at)
         _check_signed_headers(call, claim)
         return claim, self._payload_hash(call, required=True)
 
-    def _check_skew(self, given: str, signed_at: int) -> None:
+    def _check_skew(self, given: str, signed_at: int) -> int:
+        """Returns the signature's age in milliseconds."""
         now = clock.timestamp()
         if not -self._max_skew_s <= now - signed_at <= self._max_skew_s:
             raise RequestTimeTooSkewed(
@@ -205,6 +192,7 @@ class Gate:
                 server_time=_iso(now),
                 max_allowed_skew_milliseconds=self._max_skew_s * 1000,
             )
+        return int((now - signed_at) * 1000) if now > signed_at else 0
 
     def _from_query(self, call: Call) -> tuple[sigv4_claim.Claim, str]:
         claim = sigv4_claim.parse_query(call.query)
@@ -224,6 +212,7 @@ class Gate:
                 expires=_iso(signed_at + claim.expires_s),
                 server_time=_iso(now),
             )
+        call.signature_age_ms = max(0, int((now - signed_at) * 1000))
         _check_signed_headers(call, claim)
         payload_hash = self._payload_hash(call, required=False)
         in_url = call.query.get("X-Amz-Content-Sha256", sigv4.UNSIGNED)
@@ -277,7 +266,8 @@ class Gate:
         assert claim is not None
         try:
             self._verify(call, claim, payload_hash, remembered.caller)
-            judge(call.operation, call, remembered)
+            who = Requester(None, call)
+            screen(remembered, who, call.operation.name, call.key, call.query.get("versionId"))
         except StoreError:
             call.signature = call.caller = None
             return False
@@ -320,6 +310,7 @@ class Gate:
         check_standing(caller)
         call.caller = caller
         call.signature = signature
+        call.payload_hash = payload_hash
 
 
 def _request_time(call: Call) -> tuple[str, str, int]:

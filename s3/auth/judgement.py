@@ -1,16 +1,13 @@
-"""What a caller may do to a bucket, and what follows when that has changed under a call.
+"""Admitting an authenticated call, and what follows when its key or bucket changes under it.
 
-Here: the bucket's existence, its expected owner, the right to the operation, deciding once more.
-Not here: who signed (s3.auth.gate), policies (objects.access.authorization), the check at commit
-(objects).
+Services decide whether the call is allowed. This adds what only S3 has: the secret that made the
+signature, and the expected owner.
 """
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Protocol
 
-from buckets.values import BucketView
 from core.errors import (
     AccessDenied,
     InvalidAccessKeyId,
@@ -19,23 +16,14 @@ from core.errors import (
     UnknownOutcome,
 )
 from core.io.streams import SMALL, Whole
-from objects.access import authorization
+from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
-from objects.rate_limits.limiter import RateLimiter
-from s3.wire import Call, Operation
+from objects.services import admission
+from objects.store import Store
+from s3.wire import Call
 
-_OF_INITIATOR = frozenset({"AbortMultipartUpload", "ListParts"})
-# Their condition keys come from the body, or from the upload.
-_CONDITIONAL = frozenset(
-    [
-        "PutObjectRetention",
-        "PutObjectLegalHold",
-        "UploadPart",
-        "UploadPartCopy",
-        "CompleteMultipartUpload",
-        "ReplicateObject",
-    ]
-)
+# These commit nothing that could be decided once more.
+_READS = frozenset({"GET", "HEAD"})
 _OWNER = "x-amz-expected-bucket-owner"
 _DIGITS = 9  # more than a small body's length has
 
@@ -55,15 +43,16 @@ def let_go(call: Call) -> None:
     found: Found | None = getattr(call, "found", None)
     if found is not None:
         found.check = None
+    if hasattr(call, "who"):
+        del call.who
 
 
 class Recheck:
-    """Decides about a call once more, with fresh findings."""
+    """Checks a call's credential and expected owner once more, with fresh findings."""
 
-    __slots__ = ("_call", "_operation")
+    __slots__ = ("_call",)
 
-    def __init__(self, operation: Operation, call: Call) -> None:
-        self._operation = operation
+    def __init__(self, call: Call) -> None:
         self._call = call
 
     def __call__(self, fresh: Found) -> None:
@@ -72,69 +61,31 @@ class Recheck:
                 raise InvalidAccessKeyId(AWSAccessKeyId=self._call.caller.key_id)
             if fresh.caller.secret != self._call.caller.secret:
                 raise SignatureDoesNotMatch(AWSAccessKeyId=self._call.caller.key_id)
-            authorization.check_standing(fresh.caller)
-        judge(self._operation, self._call, fresh)
+            admission.check_standing(fresh.caller)
+        _check_owner(self._call, fresh)
 
 
-def judge(operation: Operation, call: Call, found: Found) -> None:
-    """The bucket is there, belongs to whom the client expects, and the caller may do this to it."""
-    request = authorization.access_request(found, call, operation.action, call.key)
-    bucket = request.bucket
-    if bucket is not None:
-        if call.headers.get(_OWNER, bucket.account_id) != bucket.account_id:
-            raise AccessDenied()
-        if _is_left_to_handler(operation, call, found, bucket):
-            return
+async def admit(call: Call, store: Store, found: Found, version_id: str | None = None) -> None:
+    """Give the call its `who`, apply the rate limits, and refuse it if it cannot be allowed."""
+    name = call.operation.name
+    call.found, call.who = found, Requester(found.question.access_key, call, found)
     try:
-        authorization.enforce(found, request)
+        await admission.admit(store, call.who, call.bucket, name, call.key, version_id)
+        _check_owner(call, found)
     except AccessDenied as error:
-        if bucket is not None and operation.name == "HeadBucket":
+        if found.bucket is not None and name == "HeadBucket":
             # SDKs discover a bucket's region with an anonymous HEAD.
-            error.headers = (("x-amz-bucket-region", bucket.region),)
+            error.headers = (("x-amz-bucket-region", found.bucket.region),)
         raise
+    if call.method not in _READS:
+        found.check = Recheck(call)
 
 
-async def judge_or_count(call: Call, found: Found, limiter: RateLimiter) -> None:
-    """`judge`. A refused request counts against its caller's rate limits, but not the bucket's."""
-    try:
-        judge(call.operation, call, found)
-    except StoreError:
-        await limiter.admit(call.caller, None)
-        raise
-
-
-def usable_bucket(call: Call, found: Found) -> BucketView | None:
-    """The bucket whose rate limit a judged request counts against.
-
-    A stranger can pass `judge` without any right: by asking to create the bucket, or with a
-    request that its handler decides about.
-    """
-    bucket, caller, operation = found.bucket, found.caller, call.operation
-    if bucket is None or (caller is not None and caller.tenant_id == bucket.tenant_id):
-        return bucket
-    if operation.action == "s3:CreateBucket":
-        return None
-    if bucket.rate_limit is None or not _is_left_to_handler(operation, call, found, bucket):
-        return bucket
-    actions = (operation.action, "s3:PutObject", "s3:ListBucket")
-    keys = (call.key, call.key, None)
-    decisions = map(partial(authorization.explain, found, call), actions, keys)
-    return bucket if any(decision.allowed for decision in decisions) else None
-
-
-def _is_left_to_handler(operation: Operation, call: Call, found: Found, bucket: BucketView) -> bool:
-    """Whether the decision depends on the body or on an upload, so that the handler makes it."""
-    caller, configuration = found.caller, bucket.configuration
-    if operation.name == "DeleteObjects":
-        is_shared = configuration.policy is not None or configuration.acl.grants_beyond()
-        return is_shared or (caller is not None and caller.tenant_id == bucket.tenant_id)
-    if operation.name == "PutObjectTagging" or (operation.name in _CONDITIONAL and caller):
-        limit = caller.session.policy if caller and caller.session else None
-        policies = (configuration.policy, caller.policy if caller else None, limit)
-        return any(policy is not None and policy.has_conditions for policy in policies)
-    if operation.name in _OF_INITIATOR:
-        return authorization.explain(found, call, "s3:PutObject", call.key).allowed
-    return False
+def _check_owner(call: Call, found: Found) -> None:
+    expected, bucket = call.headers.get(_OWNER), found.bucket
+    is_other = expected is not None and bucket is not None and expected != bucket.account_id
+    if is_other and call.operation.name != "CreateBucket":
+        raise AccessDenied()
 
 
 def may_begin_again(call: Call) -> bool:
@@ -161,8 +112,9 @@ async def reconsider(call: Call, store: Looks, why: StoreError) -> None:
     fresh = await store.look(found.question)
     if fresh.decision is found.decision:
         raise why
-    found.check(fresh)
-    fresh.check, found.check = found.check, None
-    call.found, call.caller = fresh, fresh.caller
+    fresh.check, found.check = Recheck(call), None
+    fresh.check(fresh)
+    call.found = call.who.found = fresh
+    call.caller = fresh.caller
     if isinstance(call.body, Whole):
         call.body = Whole(call.body.content, call.body.trailer)

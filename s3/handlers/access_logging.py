@@ -3,17 +3,20 @@
 from buckets.configuration.access_logging import BucketLogging
 from objects.services.access_logs import targets
 from objects.store import Store
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name
 from s3.shapes.access_logging import logging_result, parse_logging
 from s3.wire import Call, Reply, xml_reply
 
 
 async def get_logging(call: Call, store: Store) -> Reply:
-    return xml_reply(logging_result(bucket_of(call).configuration.get(BucketLogging)))
+    return xml_reply(
+        logging_result((await shown_bucket(call, store)).configuration.get(BucketLogging))
+    )
 
 
 async def put_logging(call: Call, store: Store) -> Reply:
     settings = await parsed(parse_logging, await read_document(call))
-    await store.control(targets.configure, call.found, settings)
+    await targets.configure(store, call.who, bucket_name(call), settings)
     return Reply(200)

@@ -2,50 +2,45 @@
 
 from __future__ import annotations
 
-from uuid import UUID
-
-from buckets.configuration.acl import PRIVATE, Acl
+from buckets.configuration.acl import Acl
 from buckets.grantees import describe_acl, resolve_acl
-from core.errors import AccessDenied, InvalidRequest, MissingSecurityHeader, UnexpectedContent
-from objects.access.ownership import effective_acl, foreign_owner
+from core.errors import InvalidRequest, MissingSecurityHeader, UnexpectedContent
 from objects.services import buckets as bucket_service
-from objects.services.versions import tagging
+from objects.services.versions import acls
 from objects.store import Store
 from s3.handlers.described import version_header
-from s3.handlers.existing import existing
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import read_document
-from s3.request.subject import bucket_of, key_of
+from s3.request.subject import bucket_name, version_of
 from s3.shapes.acl import GRANT_HEADERS, acl_result, parse_acl, parse_grant_headers
 from s3.wire import Call, Reply, xml_reply
 
 
 async def get_bucket_acl(call: Call, store: Store) -> Reply:
     """GET bucket?acl."""
-    bucket = bucket_of(call)
+    bucket = await shown_bucket(call, store)
     return xml_reply(acl_result(await store.ask(describe_acl, bucket.configuration.acl, bucket)))
 
 
 async def put_bucket_acl(call: Call, store: Store) -> Reply:
     """PUT bucket?acl."""
-    await store.control(bucket_service.configure, call.found, await _requested(call, store, None))
+    acl, owner = await _requested(call, store)
+    await bucket_service.set_acl(store, call.who, bucket_name(call), acl, owner=owner)
     return Reply(200)
 
 
 async def get_object_acl(call: Call, store: Store) -> Reply:
     """GET object?acl: the list of one version."""
-    bucket, version = bucket_of(call), existing(call)
-    shown = await store.ask(
-        describe_acl, effective_acl(bucket, version), bucket, foreign_owner(bucket, version)
-    )
-    return xml_reply(acl_result(shown), headers=version_header(bucket, version.wire_id))
+    selected, shown = await acls.get(store, call.who, *version_of(call))
+    headers = version_header(selected.bucket, selected.version.wire_id)
+    return xml_reply(acl_result(shown), headers=headers)
 
 
 async def put_object_acl(call: Call, store: Store) -> Reply:
     """PUT object?acl: replace the list of one version; its ETag and time stay."""
-    bucket, version = bucket_of(call), existing(call)
-    acl = await _requested(call, store, foreign_owner(bucket, version))
-    await tagging.put_acl(store, call.found, key_of(call), acl)
-    return Reply(200, version_header(bucket, version.wire_id))
+    acl, owner = await _requested(call, store)
+    selected, _ = await acls.put(store, call.who, *version_of(call), acl, owner=owner)
+    return Reply(200, version_header(selected.bucket, selected.version.wire_id))
 
 
 async def acl_from_headers(call: Call, store: Store) -> Acl | None:
@@ -58,20 +53,15 @@ async def acl_from_headers(call: Call, store: Store) -> Acl | None:
     return await store.ask(resolve_acl, parse_grant_headers(call.headers))
 
 
-async def _requested(call: Call, store: Store, owner_id: UUID | None) -> Acl:
-    """The ACL of the headers or of the body, but never both."""
+async def _requested(call: Call, store: Store) -> tuple[Acl, str | None]:
+    """The ACL of the headers or of the body, but never both, and the owner that a body names."""
     acl = await acl_from_headers(call, store)
     body = await read_document(call)
     if acl is not None:
         if body:
             raise UnexpectedContent()
-        return acl
+        return acl, None
     if not body:
         raise MissingSecurityHeader(missing_header_name="x-amz-acl")
     owner, grants = parse_acl(body)
-    if owner not in (
-        None,
-        (await store.ask(describe_acl, PRIVATE, bucket_of(call), owner_id)).owner,
-    ):
-        raise AccessDenied("An ACL cannot change the owner.")
-    return await store.ask(resolve_acl, grants)
+    return await store.ask(resolve_acl, grants), owner

@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from core.errors import InvalidArgument, InvalidRequest
-from objects.encryption.data_keys import check_customer_key
+from objects.services.versions import read
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import told_date
 from s3.handlers.described import version_header
-from s3.handlers.existing import existing
 from s3.request.paging import number
-from s3.request.subject import bucket_of
+from s3.request.subject import version_of
 from s3.shapes.attributes import (
     ASKABLE,
     AttributePart,
@@ -32,11 +31,13 @@ MAX_PARTS = 1000
 async def get_object_attributes(call: Call, store: Store) -> Reply:
     """GET ?attributes."""
     asked = _asked(call)
-    version = existing(call)
-    check_customer_key(version.encryption, sse.key_of_read(call))
+    readable = await read.find(
+        store, call.who, *version_of(call), sse.key_of_read(call), operation=call.operation.name
+    )
+    version = readable.version
     headers: list[Header] = [
         (b"last-modified", told_date(version.last_modified).encode()),
-        *version_header(bucket_of(call), version.wire_id),
+        *version_header(readable.bucket, version.wire_id),
     ]
     shown = (_SHOWN[name](call, version) for name in ASKABLE if name in asked)
     return xml_reply(attributes_result(shown), headers=headers)

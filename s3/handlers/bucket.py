@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 from buckets.configuration.access import OwnershipControls
-from buckets.configuration.document import Document
-from buckets.configuration.tags import BucketTags
-from core.config import config
 from core.errors import (
     InvalidArgument,
-    InvalidLocationConstraint,
     OwnershipControlsNotFoundError,
 )
 from core.names import check_bucket_name
 from objects.services import buckets as bucket_service
-from objects.services.versions.locking import authorize_locked_bucket
 from objects.store import Store
 from s3.handlers import acl
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import read_document
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name
 from s3.shapes import buckets as shapes
 from s3.wire import XML, Call, Reply, header, xml_reply
 
@@ -31,54 +27,51 @@ async def create_bucket(call: Call, store: Store) -> Reply:
     lock = call.headers.get(_OBJECT_LOCK, "false").lower()
     if lock not in ("true", "false"):
         raise InvalidArgument(f"{_OBJECT_LOCK} is true or false.", argument_name=_OBJECT_LOCK)
-    if lock == "true":
-        authorize_locked_bucket(call.found, call)
-    documents: list[Document] = []
-    if given := await acl.acl_from_headers(call, store):
-        documents.append(given)
-    if _OWNERSHIP in call.headers:
-        documents.append(OwnershipControls(call.headers[_OWNERSHIP]))
+    given = await acl.acl_from_headers(call, store)
     asked = shapes.parse_create(await read_document(call))
-    if asked.tags:
-        documents.append(BucketTags(dict(asked.tags)))
-    if asked.location not in (None, "", config().s3.region):
-        raise InvalidLocationConstraint(location_constraint=asked.location)
-    await store.control(bucket_service.create, call.found, documents, object_lock=lock == "true")
+    wanted = bucket_service.NewBucket(
+        acl=given,
+        ownership=call.headers.get(_OWNERSHIP),
+        tags=dict(asked.tags or ()),
+        location=asked.location or None,
+        object_lock=lock == "true",
+    )
+    await bucket_service.create(store, call.who, name, wanted)
     return Reply(200, [header(b"location", f"/{name}")])
 
 
 async def head_bucket(call: Call, store: Store) -> Reply:
     """HEAD bucket: it exists and may be listed."""
-    region = header(b"x-amz-bucket-region", bucket_of(call).region)
+    region = header(b"x-amz-bucket-region", (await shown_bucket(call, store)).region)
     return Reply(200, [region, XML], None, 0)
 
 
 async def delete_bucket(call: Call, store: Store) -> Reply:
     """DELETE bucket, if nothing is in it; open uploads go with it."""
-    await store.control(bucket_service.delete, call.found)
+    await bucket_service.delete(store, call.who, bucket_name(call))
     return Reply(204, body=None)
 
 
 async def get_bucket_location(call: Call, store: Store) -> Reply:
     """GET ?location."""
-    return xml_reply(shapes.location_result(bucket_of(call).region))
+    return xml_reply(shapes.location_result((await shown_bucket(call, store)).region))
 
 
 async def get_bucket_versioning(call: Call, store: Store) -> Reply:
     """GET ?versioning."""
-    return xml_reply(shapes.versioning_result(bucket_of(call).versioning))
+    return xml_reply(shapes.versioning_result((await shown_bucket(call, store)).versioning))
 
 
 async def put_bucket_versioning(call: Call, store: Store) -> Reply:
     """PUT ?versioning: enable or suspend; there is no way back to neither."""
     status = shapes.parse_versioning(await read_document(call))
-    await store.control(bucket_service.set_versioning, call.found, status)
+    await bucket_service.set_versioning(store, call.who, bucket_name(call), status)
     return Reply(200)
 
 
 async def get_bucket_ownership(call: Call, store: Store) -> Reply:
     """GET ?ownershipControls."""
-    kept = bucket_of(call).configuration.get(OwnershipControls)
+    kept = (await shown_bucket(call, store)).configuration.get(OwnershipControls)
     if kept is None:
         raise OwnershipControlsNotFoundError(bucket_name=call.bucket)
     return xml_reply(shapes.ownership_result(kept.ownership))
@@ -87,11 +80,11 @@ async def get_bucket_ownership(call: Call, store: Store) -> Reply:
 async def put_bucket_ownership(call: Call, store: Store) -> Reply:
     """PUT ?ownershipControls."""
     kind = shapes.parse_ownership(await read_document(call))
-    await store.control(bucket_service.configure, call.found, OwnershipControls(kind))
+    await bucket_service.configure(store, call.who, bucket_name(call), OwnershipControls(kind))
     return Reply(200)
 
 
 async def delete_bucket_ownership(call: Call, store: Store) -> Reply:
     """DELETE ?ownershipControls."""
-    await store.control(bucket_service.unconfigure, call.found, OwnershipControls)
+    await bucket_service.unconfigure(store, call.who, bucket_name(call), OwnershipControls)
     return Reply(204, body=None)

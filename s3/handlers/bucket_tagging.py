@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core.errors import NoSuchTagSet
 from objects.services import buckets as bucket_service
 from objects.store import Store
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import read_document
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name
 from s3.request.target import tag_keys
 from s3.shapes.tagging import (
     parse_bucket_tags,
@@ -28,7 +27,7 @@ def _tags(bucket: BucketView) -> dict[str, str]:
 
 async def get_bucket_tagging(call: Call, store: Store) -> Reply:
     """GET ?tagging."""
-    tags = _tags(bucket_of(call))
+    tags = _tags(await shown_bucket(call, store))
     if not tags:
         raise NoSuchTagSet(bucket_name=call.bucket)
     return xml_reply(tagging_result(tags))
@@ -37,39 +36,30 @@ async def get_bucket_tagging(call: Call, store: Store) -> Reply:
 async def put_bucket_tagging(call: Call, store: Store) -> Reply:
     """PUT ?tagging: the whole set, in place of any before."""
     tags = parse_bucket_tags(await read_document(call))
-    await store.control(bucket_service.configure, call.found, BucketTags(tags))
+    await bucket_service.configure(store, call.who, bucket_name(call), BucketTags(tags))
     return Reply(204, body=None)
 
 
 async def delete_bucket_tagging(call: Call, store: Store) -> Reply:
     """DELETE ?tagging; there need not be any."""
-    await store.control(bucket_service.unconfigure, call.found, BucketTags)
+    await bucket_service.unconfigure(store, call.who, bucket_name(call), BucketTags)
     return Reply(204, body=None)
 
 
 async def list_tags_for_resource(call: Call, store: Store) -> Reply:
     """GET by ARN; no tags are an empty list."""
-    return xml_reply(tags_for_resource_result(_tags(bucket_of(call))))
+    return xml_reply(tags_for_resource_result(_tags(await shown_bucket(call, store))))
 
 
 async def tag_resource(call: Call, store: Store) -> Reply:
     """POST by ARN: these tags are added, or take the place of those with their keys."""
     added = parse_tag_resource(await read_document(call))
-    return await _changed(call, store, lambda tags: tags | added)
+    await bucket_service.edit_tags(store, call.who, bucket_name(call), added=added)
+    return Reply(204, body=None)
 
 
 async def untag_resource(call: Call, store: Store) -> Reply:
     """DELETE by ARN: the tags of these keys go; they need not be there."""
     gone = tag_keys(call.raw_query)
-    return await _changed(
-        call, store, lambda tags: {key: tags[key] for key in tags if key not in gone}
-    )
-
-
-async def _changed(
-    call: Call, store: Store, change_tags: Callable[[dict[str, str]], dict[str, str]]
-) -> Reply:
-    await store.control(
-        bucket_service.update, call.found, lambda bucket: BucketTags(change_tags(_tags(bucket)))
-    )
+    await bucket_service.edit_tags(store, call.who, bucket_name(call), removed=list(gone))
     return Reply(204, body=None)

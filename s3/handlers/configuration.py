@@ -24,8 +24,9 @@ from core.errors import (
 )
 from objects.services import buckets as bucket_service
 from objects.store import Store
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import read_document
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name
 from s3.shapes import access, encryption, website, xml
 from s3.wire import XML, Call, Header, Reply, xml_reply
 
@@ -42,19 +43,19 @@ class Subresource(Generic[D]):
     put_status: int = 200
 
     async def get(self, call: Call, store: Store) -> Reply:
-        document = bucket_of(call).configuration.get(self.kind)
+        document = (await shown_bucket(call, store)).configuration.get(self.kind)
         if document is None:
             raise self.missing(bucket_name=call.bucket)
         return Reply(200, [self.content_type], self.render(document))
 
     async def put(self, call: Call, store: Store) -> Reply:
         body = await read_document(call)
-        document = await asyncio.to_thread(self.parse, body, bucket_of(call).name)
-        await store.control(bucket_service.configure, call.found, document)
+        document = await asyncio.to_thread(self.parse, body, bucket_name(call))
+        await bucket_service.configure(store, call.who, bucket_name(call), document)
         return Reply(self.put_status, body=None if self.put_status == 204 else b"")
 
     async def delete(self, call: Call, store: Store) -> Reply:
-        await store.control(bucket_service.unconfigure, call.found, self.kind)
+        await bucket_service.unconfigure(store, call.who, bucket_name(call), self.kind)
         return Reply(204, body=None)
 
 
@@ -67,7 +68,7 @@ def _parse_policy(body: bytes, bucket: str) -> BucketPolicy:
 
 async def get_policy_status(call: Call, store: Store) -> Reply:
     """GET ?policyStatus."""
-    is_public = xml.element("IsPublic", bucket_of(call).configuration.is_public)
+    is_public = xml.element("IsPublic", (await shown_bucket(call, store)).configuration.is_public)
     return xml_reply(xml.document("PolicyStatus", is_public))
 
 

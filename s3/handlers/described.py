@@ -1,7 +1,4 @@
-"""The headers that describe a version: what GET and HEAD say of it.
-
-This runs for every read, so plain appends and cached dates; nothing is formatted twice.
-"""
+"""Response headers about a version, other than those that `Readable.headers` renders."""
 
 from __future__ import annotations
 
@@ -10,6 +7,7 @@ from typing import TYPE_CHECKING
 from core.ranges import ByteRange
 from objects.values import encryption_headers as sse
 from objects.values.conditions import told_date
+from objects.values.draft import Written
 from objects.values.envelope import EncryptionRequest, Envelope
 from objects.values.validation import STORED_HEADERS
 from s3.wire import Header, header
@@ -18,8 +16,6 @@ if TYPE_CHECKING:
     from buckets.values import BucketView
     from objects.metadata.found import VersionView
 
-_RANGES: Header = (b"accept-ranges", b"bytes")
-_DEFAULT_TYPE: Header = (b"content-type", b"binary/octet-stream")
 # Stored header name -> the bytes it goes out under.
 SYSTEM_HEADERS = {name: name.encode() for name in STORED_HEADERS}
 _REPEATED_BY_304 = ("cache-control", "expires")
@@ -45,33 +41,6 @@ def encryption_headers(
     if envelope is None:
         return []
     return [header(n.encode(), value) for n, value in sse.describe(envelope, customer_key).items()]
-
-
-def described(version: VersionView, bucket: BucketView) -> list[Header]:
-    """Return every header of a version that no request parameter changes."""
-    headers: list[Header] = [
-        _RANGES,
-        (b"last-modified", told_date(version.last_modified).encode()),
-        (b"etag", f'"{version.etag}"'.encode()),
-    ]
-    stored = version.headers
-    if "content-type" not in stored:
-        headers.append(_DEFAULT_TYPE)
-    for name, value in stored.items():
-        headers.append(header(SYSTEM_HEADERS[name], value))
-    for name, value in version.metadata.items():
-        headers.append(header(b"x-amz-meta-" + name.encode("latin-1"), value))
-    if bucket.versioning:
-        headers.append((b"x-amz-version-id", version.wire_id.encode()))
-    if version.tags:
-        headers.append((b"x-amz-tagging-count", str(len(version.tags)).encode()))
-    if status := version.replication:
-        headers.append((b"x-amz-replication-status", status.encode()))
-    if version.storage_class != "STANDARD":
-        headers.append((b"x-amz-storage-class", version.storage_class.encode()))
-        if restore := version.tiering.restore_header:
-            headers.append((b"x-amz-restore", restore.encode()))
-    return headers
 
 
 def checksum_headers(version: VersionView, part: ByteRange | None) -> list[Header]:
@@ -115,3 +84,12 @@ def repeated_by_304(version: VersionView, bucket: BucketView) -> tuple[tuple[str
     if bucket.versioning:
         repeated.append(("x-amz-version-id", version.wire_id))
     return tuple(repeated)
+
+
+def written_headers(written: Written, customer_key: bytes | None) -> list[Header]:
+    """The version id, encryption and expiry of what was written."""
+    headers = new_version_header(written.version_id)
+    headers += encryption_headers(written.encryption, customer_key)
+    if written.expiration is not None:
+        headers.append(header(b"x-amz-expiration", written.expiration))
+    return headers

@@ -16,7 +16,6 @@ from core.errors import (
     InvalidArgument,
     OperationNotImplemented,
 )
-from objects.access import authorization
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import parse_http_date
@@ -34,7 +33,6 @@ from s3.handlers.acl import acl_from_headers
 from s3.handlers.described import SYSTEM_HEADERS
 from s3.request.bodies import checksum_claim
 from s3.request.paging import number
-from s3.request.subject import key_of
 from s3.wire import Call
 
 _MAX_SIZE = 2**63 - 1
@@ -120,11 +118,10 @@ def storage_class(headers: Mapping[str, str]) -> str:
     return check_storage_class(headers.get("x-amz-storage-class", "STANDARD"))
 
 
-async def authorized(call: Call, store: Store, draft: Draft) -> Draft:
-    """Add the ACL that the request asks for, and require the rights that the draft needs."""
+async def with_acl(call: Call, store: Store, draft: Draft) -> Draft:
+    """Add the ACL that the request asks for."""
     if acl := await acl_from_headers(call, store):
         draft.acl = acl.dumps()
-    authorization.require_for_draft(call.found, call, key_of(call), draft)
     return draft
 
 
@@ -172,6 +169,7 @@ def put_draft(call: Call) -> Draft:
         metadata=metadata,
         tags=tags(call),
         storage_class=storage_class(headers),
+        is_class_named="x-amz-storage-class" in headers,
         content_md5=content_md5(headers),
         sha256=call.payload_sha256,
         checksum=checksum_claim(headers),
@@ -207,6 +205,7 @@ def bodiless(
         metadata=metadata,
         tags=tags,
         storage_class=storage_class(call.headers),
+        is_class_named="x-amz-storage-class" in call.headers,
         content_md5=None,
         sha256=None,
         checksum=None,

@@ -8,8 +8,9 @@ from buckets.configuration.lifecycle import LifecycleConfiguration
 from core.errors import NoSuchLifecycleConfiguration
 from objects.services import buckets as bucket_service
 from objects.store import Store
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import read_document
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name
 from s3.shapes.lifecycle import lifecycle_result, parse_lifecycle
 from s3.wire import XML, Call, Header, Reply
 
@@ -17,7 +18,7 @@ _MINIMUM = "x-amz-transition-default-minimum-object-size"
 
 
 async def get(call: Call, store: Store) -> Reply:
-    lifecycle = bucket_of(call).configuration.get(LifecycleConfiguration)
+    lifecycle = (await shown_bucket(call, store)).configuration.get(LifecycleConfiguration)
     if lifecycle is None:
         raise NoSuchLifecycleConfiguration(bucket_name=call.bucket)
     return Reply(200, [XML, *_minimum_header(lifecycle)], lifecycle_result(lifecycle))
@@ -26,12 +27,12 @@ async def get(call: Call, store: Store) -> Reply:
 async def put(call: Call, store: Store) -> Reply:
     body = await read_document(call)
     lifecycle = await asyncio.to_thread(parse_lifecycle, body, call.headers.get(_MINIMUM) or None)
-    await store.control(bucket_service.configure, call.found, lifecycle)
+    await bucket_service.configure(store, call.who, bucket_name(call), lifecycle)
     return Reply(200, _minimum_header(lifecycle), b"")
 
 
 async def delete(call: Call, store: Store) -> Reply:
-    await store.control(bucket_service.unconfigure, call.found, LifecycleConfiguration)
+    await bucket_service.unconfigure(store, call.who, bucket_name(call), LifecycleConfiguration)
     return Reply(204, body=None)
 
 

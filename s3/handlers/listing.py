@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from core.errors import InvalidArgument
-from objects.services.listings import listing, owners
+from objects.services.listings import listing
 from objects.store import Store
 from s3.request.paging import limit, read_token, write_token
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name, bucket_of
 from s3.shapes.buckets import Party
 from s3.shapes.listing import Asked, Others, objects_result, objects_v2_result, versions_result
 from s3.shapes.names import Encoder
@@ -26,7 +26,7 @@ async def list_objects(call: Call, store: Store) -> Reply:
     asked = _asked(call)
     marker = call.query.get("marker", "")
     page = await listing.list_objects(
-        store, bucket_of(call), asked.prefix, asked.delimiter, marker, _cap(asked)
+        store, call.who, bucket_name(call), after=marker, with_owners=True, **_named(call, asked)
     )
     if page.truncated:
         # Without a delimiter clients go on behind the last key.
@@ -37,7 +37,7 @@ async def list_objects(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner_of(bucket_of(call)),
-            others=await _other_owners(call, store, page),
+            others=_other_owners(page),
             marker=marker,
             next_marker=page.next if page.truncated and asked.delimiter else None,
             truncated=page.truncated,
@@ -60,7 +60,12 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
     start_after = call.query.get("start-after")
     after = read_token(token) if token else (start_after or "")
     page = await listing.list_objects(
-        store, bucket_of(call), asked.prefix, asked.delimiter, after, _cap(asked)
+        store,
+        call.who,
+        bucket_name(call),
+        after=after,
+        with_owners=with_owners,
+        **_named(call, asked),
     )
     return xml_reply(
         objects_v2_result(
@@ -68,7 +73,7 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner_of(bucket_of(call)) if with_owners else None,
-            others=await _other_owners(call, store, page) if with_owners else {},
+            others=_other_owners(page),
             count=len(page.entries) + len(page.prefixes),
             start_after=start_after,
             token=token,
@@ -91,12 +96,11 @@ async def list_object_versions(call: Call, store: Store) -> Reply:
         )
     page = await listing.list_versions(
         store,
-        bucket_of(call),
-        asked.prefix,
-        asked.delimiter,
-        key_marker,
-        version_id_marker or None,
-        _cap(asked),
+        call.who,
+        bucket_name(call),
+        after=(key_marker, version_id_marker or None),
+        with_owners=True,
+        **_named(call, asked),
     )
     return xml_reply(
         versions_result(
@@ -104,7 +108,7 @@ async def list_object_versions(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner_of(bucket_of(call)),
-            others=await _other_owners(call, store, page),
+            others=_other_owners(page),
             key_marker=key_marker,
             version_id_marker=version_id_marker,
             next_markers=page.next if page.truncated else None,
@@ -117,11 +121,8 @@ def owner_of(bucket: BucketView) -> Party:
     return Party(canonical_id=bucket.canonical_id, display_name=bucket.display_name)
 
 
-async def _other_owners(
-    call: Call, store: Store, page: listing.Page | listing.VersionPage
-) -> Others:
-    found = await owners.of_versions(store, bucket_of(call), [row[0] for row in page.entries])
-    return {version: Party(*owner).shown() for version, owner in found.items()}
+def _other_owners(page: listing.Page | listing.VersionPage) -> Others:
+    return {version: Party(*owner).shown() for version, owner in page.owners.items()}
 
 
 def _asked(call: Call) -> Asked:
@@ -139,8 +140,13 @@ def _region(call: Call) -> list[Header]:
     return [header(b"x-amz-bucket-region", bucket_of(call).region)]
 
 
-def _cap(asked: Asked) -> int:
-    return min(asked.max_keys, PAGE)
+def _named(call: Call, asked: Asked) -> dict[str, Any]:
+    """The listing's parameters, each None if the request left it out."""
+    return {
+        "prefix": call.query.get("prefix"),
+        "delimiter": call.query.get("delimiter"),
+        "limit": asked.max_keys if "max-keys" in call.query else None,
+    }
 
 
 def _is_true(query: Mapping[str, str], name: str) -> bool:

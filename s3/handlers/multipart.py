@@ -5,19 +5,15 @@ from __future__ import annotations
 from core.errors import InvalidArgument, InvalidRequest
 from core.hashing import checksums
 from core.names import is_hex
-from objects.access import authorization
-from objects.access.uploads import require_on_parts
-from objects.encryption import data_keys
-from objects.services.listings import owners
 from objects.services.multipart_uploads import multipart, uploads
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from s3.handlers import drafts
-from s3.handlers.described import encryption_headers, new_version_header
+from s3.handlers.described import encryption_headers, written_headers
 from s3.request.bodies import parsed, read_whole
 from s3.request.paging import limit, number
-from s3.request.subject import bucket_of, key_of
+from s3.request.subject import bucket_name, key_of
 from s3.shapes import multipart as shapes
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
@@ -29,24 +25,24 @@ MAX_UPLOADS = 1000
 async def create_multipart_upload(call: Call, store: Store) -> Reply:
     """POST ?uploads: begin an upload that holds everything but the bytes."""
     algorithm, kind = _announced(call)
-    draft = await drafts.authorized(call, store, drafts.upload_draft(call))
-    upload_id = await multipart.create(
+    draft = await drafts.with_acl(call, store, drafts.upload_draft(call))
+    created = await multipart.create(
         store,
-        call.found,
+        call.who,
+        bucket_name(call),
         key_of(call),
         draft,
         checksum_algorithm=algorithm,
         checksum_type=kind,
     )
-    chosen = data_keys.choose(store, bucket_of(call), draft.encryption)
-    headers: list[Header] = encryption_headers(chosen, draft.customer_key)
+    headers: list[Header] = encryption_headers(created.encryption, draft.customer_key)
     if algorithm is not None and kind is not None:
         headers += [
             header(b"x-amz-checksum-algorithm", algorithm),
             header(b"x-amz-checksum-type", kind),
         ]
     return xml_reply(
-        shapes.initiate_result(bucket_of(call).name, key_of(call), upload_id), headers=headers
+        shapes.initiate_result(bucket_name(call), key_of(call), created.upload_id), headers=headers
     )
 
 
@@ -72,14 +68,14 @@ def _announced(call: Call) -> tuple[str | None, str | None]:
 
 async def complete_multipart_upload(call: Call, store: Store) -> Reply:
     """POST ?uploadId: make the listed parts the latest version of the key."""
-    await require_on_parts(store, call.found, call, key_of(call), call.query["uploadId"])
     customer_key = sse.customer_key(call)
     parts = await parsed(shapes.parse_complete, await read_whole(call))
     size = call.headers.get("x-amz-mp-object-size")
     kind = call.headers.get("x-amz-checksum-type")
     written = await multipart.complete(
         store,
-        call.found,
+        call.who,
+        bucket_name(call),
         key_of(call),
         call.query["uploadId"],
         parts,
@@ -94,14 +90,13 @@ async def complete_multipart_upload(call: Call, store: Store) -> Reply:
     stored = written.checksums
     document = shapes.complete_result(
         location=_location(call),
-        bucket=bucket_of(call).name,
+        bucket=bucket_name(call),
         key=key_of(call),
         etag=written.etag,
         checksums={stored["algorithm"]: stored["value"]} if stored else {},
         checksum_type=stored["type"] if stored else None,
     )
-    headers = encryption_headers(written.encryption, customer_key)
-    return xml_reply(document, headers=new_version_header(written.version_id) + headers)
+    return xml_reply(document, headers=written_headers(written, customer_key))
 
 
 def _whole_checksum(call: Call) -> tuple[str, str] | None:
@@ -123,10 +118,7 @@ def _location(call: Call) -> str:
 
 async def abort_multipart_upload(call: Call, store: Store) -> Reply:
     """DELETE ?uploadId: drop the upload and its parts."""
-    await authorization.require_on_upload(
-        store, call.found, call, call.operation.action, key_of(call), call.query["uploadId"]
-    )
-    await multipart.abort(store, call.found, key_of(call), call.query["uploadId"])
+    await multipart.abort(store, call.who, bucket_name(call), key_of(call), call.query["uploadId"])
     return Reply(204, body=None)
 
 
@@ -146,20 +138,20 @@ async def list_multipart_uploads(call: Call, store: Store) -> Reply:
         )
     page = await uploads.list_uploads(
         store,
-        bucket_of(call),
-        prefix=query.get("prefix", ""),
-        delimiter=query.get("delimiter") or None,
+        call.who,
+        bucket_name(call),
+        prefix=query.get("prefix"),
+        delimiter=query.get("delimiter"),
         key_marker=key_marker,
         upload_id_marker=upload_id_marker or None,
         limit=min(asked, MAX_UPLOADS),
     )
-    parties = await owners.of_uploads(store, bucket_of(call), [u.upload_id for u in page.uploads])
     rows = [
         shapes.UploadRow(
             key=upload.key,
             upload_id=upload.upload_id,
-            initiator=Party(*parties[upload.upload_id][0]),
-            owner=Party(*parties[upload.upload_id][1]),
+            initiator=Party(*page.parties[upload.upload_id][0]),
+            owner=Party(*page.parties[upload.upload_id][1]),
             storage_class=upload.storage_class,
             initiated=upload.initiated,
             checksum_algorithm=upload.checksum_algorithm,
@@ -172,7 +164,7 @@ async def list_multipart_uploads(call: Call, store: Store) -> Reply:
             rows,
             page.prefixes,
             encode=encode,
-            bucket=bucket_of(call).name,
+            bucket=bucket_name(call),
             prefix=query.get("prefix", ""),
             delimiter=query.get("delimiter") or None,
             key_marker=key_marker,

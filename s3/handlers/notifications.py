@@ -3,17 +3,20 @@
 from buckets.configuration.notifications import Notifications
 from objects.store import Store
 from objstore_events import targets
+from s3.handlers.settings import shown_bucket
 from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_of
+from s3.request.subject import bucket_name
 from s3.shapes.notifications import notifications_result, parse_notifications
 from s3.wire import Call, Reply, xml_reply
 
 
 async def get_notifications(call: Call, store: Store) -> Reply:
-    return xml_reply(notifications_result(bucket_of(call).configuration.get(Notifications)))
+    return xml_reply(
+        notifications_result((await shown_bucket(call, store)).configuration.get(Notifications))
+    )
 
 
 async def put_notifications(call: Call, store: Store) -> Reply:
     rules = await parsed(parse_notifications, await read_document(call))
-    await store.control(targets.configure, call.found, rules)
+    await targets.configure(store, call.who, bucket_name(call), rules)
     return Reply(200)

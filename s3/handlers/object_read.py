@@ -10,19 +10,14 @@ from typing import TYPE_CHECKING
 from core import clock
 from core.errors import InvalidPartNumber, InvalidRequest
 from core.ranges import ByteRange, content_range, parse_range
-from objects.encryption.data_keys import check_customer_key
-from objects.services.reports import durability
 from objects.services.versions import read
-from objects.services.versions.locking import visible_lock
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import READ_HEADERS, judge_read, still_applies
-from s3.handlers.described import checksum_headers, described, encryption_headers, repeated_by_304
-from s3.handlers.existing import existing
-from s3.handlers.expiration import expiration_header
-from s3.request.subject import bucket_of
+from s3.handlers.described import checksum_headers, repeated_by_304
+from s3.request.subject import bucket_of, version_of
 from s3.shapes.multipart import part_number
-from s3.wire import Call, Header, Reply, check_value
+from s3.wire import Call, Header, Reply, check_value, encoded_headers
 
 if TYPE_CHECKING:
     from objects.metadata.found import VersionView
@@ -44,54 +39,39 @@ _OVERRIDES = {
 
 async def get_object(call: Call, store: Store) -> Reply:
     """GET: the version's bytes, or the part of them that was asked for."""
-    version = _asked_for(call)
-    status, headers, part = _answer(call, version)
+    readable, status, headers, part = await _answer(call, store)
     if part is not None and not len(part):
         return Reply(status, headers, b"")
-    key = sse.customer_key(call) if version.encryption else None
-    reading = await read.open(store, call.found, part, key)
-    length = version.size if part is None else len(part)
+    reading = await readable.open(store, part)
+    length = readable.version.size if part is None else len(part)
     whole = reading.whole
     return Reply(status, headers, reading if whole is None else whole, length)
 
 
 async def head_object(call: Call, store: Store) -> Reply:
     """HEAD: what GET would say, without the bytes."""
-    version = _asked_for(call)
-    status, headers, part = _answer(call, version)
-    return Reply(status, headers, None, version.size if part is None else len(part))
+    readable, status, headers, part = await _answer(call, store)
+    return Reply(status, headers, None, readable.version.size if part is None else len(part))
 
 
-def _asked_for(call: Call) -> VersionView:
-    """Return the version, once what is asked of it makes sense."""
-    if call.query:
-        _part_number(call)
-    return existing(call)
-
-
-def _answer(call: Call, version: VersionView) -> tuple[int, list[Header], ByteRange | None]:
-    """Return status, headers and the range to send; None is the whole version."""
-    headers = described(version, bucket_of(call))
-    is_on_drives = version.tiering.is_local or version.locations
-    kept = durability.of(call.found) if is_on_drives else "remote"
-    headers.append((b"x-objstore-durability", kept.encode()))
-    if version.is_latest:
-        headers += expiration_header(call, version.size, version.tags, version.last_modified)
-    if bucket_of(call).object_lock:
-        lock = visible_lock(call.found, call).headers()
-        headers += [(name.encode(), value.encode()) for name, value in lock.items()]
-    if not (call.query or version.encryption) and call.headers.keys().isdisjoint(_SPECIAL):
-        return 200, headers, None
-    return _special(call, version, headers)
+async def _answer(
+    call: Call, store: Store
+) -> tuple[read.Readable, int, list[Header], ByteRange | None]:
+    """Return the version, status, headers and the range to send; None is the whole version."""
+    is_plain = not call.query and call.headers.keys().isdisjoint(_SPECIAL)
+    number, key = (None, None) if is_plain else (_part_number(call), sse.key_of_read(call))
+    readable = await read.find(
+        store, call.who, *version_of(call), key, operation=call.operation.name
+    )
+    headers = encoded_headers(readable.headers())
+    if is_plain:
+        return readable, 200, headers, None
+    return readable, *_special(call, readable.version, headers, number)
 
 
 def _special(
-    call: Call, version: VersionView, headers: list[Header]
+    call: Call, version: VersionView, headers: list[Header], number: int | None
 ) -> tuple[int, list[Header], ByteRange | None]:
-    key, envelope = sse.key_of_read(call), version.encryption
-    check_customer_key(envelope, key)
-    headers += encryption_headers(envelope, key)
-    number = _part_number(call)
     if not READ_HEADERS.isdisjoint(call.headers.keys()):
         judge_read(
             call.headers,

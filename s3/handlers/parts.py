@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from objects.access import authorization
-from objects.access.uploads import require_on_parts
-from objects.services.listings import owners
 from objects.services.multipart_uploads import multipart, uploads
 from objects.store import Store
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers
 from s3.handlers.object_write import checksum_echo
 from s3.request.paging import limit
-from s3.request.subject import bucket_of, key_of
+from s3.request.subject import bucket_name, key_of
 from s3.shapes import multipart as shapes
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
@@ -27,11 +24,11 @@ def part_number(call: Call) -> int:
 
 async def upload_part(call: Call, store: Store) -> Reply:
     """PUT ?partNumber&uploadId: keep the body as one part; sending a number again replaces it."""
-    await require_on_parts(store, call.found, call, key_of(call), call.query["uploadId"])
     number, draft = part_number(call), drafts.part_draft(call)
     written = await multipart.upload_part(
         store,
-        call.found,
+        call.who,
+        bucket_name(call),
         key_of(call),
         call.query["uploadId"],
         number,
@@ -49,20 +46,16 @@ async def list_parts(call: Call, store: Store) -> Reply:
     asked = limit(query, "max-parts", default=MAX_PARTS)
     marker = limit(query, "part-number-marker", default=0)
     encode = Encoder(query.get("encoding-type"))
-    await authorization.require_on_upload(
-        store, call.found, call, call.operation.action, key_of(call), call.query["uploadId"]
-    )
     page = await uploads.list_parts(
         store,
-        call.found,
+        call.who,
+        bucket_name(call),
         key_of(call),
         query["uploadId"],
         after=marker,
         limit=min(asked, MAX_PARTS),
     )
-    [(initiator, owner)] = (
-        await owners.of_uploads(store, bucket_of(call), [page.upload.upload_id])
-    ).values()
+    initiator, owner = page.parties
     rows = [
         shapes.PartRow(
             number=part.number,
@@ -77,7 +70,7 @@ async def list_parts(call: Call, store: Store) -> Reply:
         shapes.parts_result(
             rows,
             encode=encode,
-            bucket=bucket_of(call).name,
+            bucket=bucket_name(call),
             key=key_of(call),
             upload_id=query["uploadId"],
             initiator=Party(*initiator),

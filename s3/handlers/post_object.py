@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from urllib.parse import quote, urlencode, urlsplit
 
-from core import request_context
+from core import clock, request_context
 from core.errors import EntityTooSmall, InvalidArgument, RequestHeaderSectionTooLarge, StoreError
 from core.io.unannounced import announced
 from core.names import check_key
 from core.observability import metrics
-from core.signing.sigv4_claim import ALGORITHM
-from objects.access.authorization import check_standing
+from core.signing.sigv4_claim import ALGORITHM, parse_timestamp
 from objects.metadata.found import Question
+from objects.services.admission import check_standing
+from objects.services.versions import write
 from objects.store import Store
-from s3.auth.judgement import Recheck, judge_or_count
+from s3.auth import judgement
 from s3.auth.post_policy import FormSignature, PostPolicy
+from s3.handlers import drafts
 from s3.handlers.described import SYSTEM_HEADERS
-from s3.handlers.object_write import put_object
+from s3.handlers.object_write import stored_reply
 from s3.request.form import Form
-from s3.request.subject import key_of
+from s3.request.subject import bucket_name, key_of
 from s3.shapes import xml
 from s3.shapes.tagging import parse_object_tags
 from s3.wire import Call, Reply, header, xml_reply
@@ -52,15 +54,15 @@ async def post_object(call: Call, store: Store) -> Reply:
     call.headers = _as_headers(fields) | kept
     if sum(map(len, call.headers.values())) > store.config.limits.header_bytes:
         raise RequestHeaderSectionTooLarge(max_header_size_allowed=store.config.limits.header_bytes)
-    await judge_or_count(call, call.found, store.limiter)
-    await store.limiter.admit(call.caller, call.found.bucket)
-    call.found.check = Recheck(call.operation, call)
+    await judgement.admit(call, store, call.found)
+    draft = await drafts.with_acl(call, store, drafts.put_draft(call))
+    put = await write.prepare(store, call.who, bucket_name(call), call.key, draft, is_form=True)
     call.body = await announced(
         form, expected=None, limit=max_bytes, directory=store.config.home / "tmp"
     )
     if (call.body.length or 0) < min_bytes:
         raise EntityTooSmall(proposed_size=call.body.length, min_size_allowed=min_bytes)
-    return _success(call, fields, await put_object(call, store))
+    return _success(call, fields, stored_reply(await put(call.body), draft))
 
 
 async def _authenticate(
@@ -82,6 +84,8 @@ async def _authenticate(
         raise
     metrics.auth_success.add()
     call.auth_type, call.signature_version = "POST", ALGORITHM if signature.scope else "AWS"
+    if signature.scope and (signed_at := parse_timestamp(fields["x-amz-date"])) is not None:
+        call.signature_age_ms = max(0, int((clock.timestamp() - signed_at) * 1000))
     if context := request_context.current.get():
         context.principal = signature.credential
     return signature

@@ -3,9 +3,7 @@
 import msgspec
 
 from core.errors import ReplicationConfigurationNotFoundError
-from objects.access.requester import Requester
 from objects.store import Store
-from objects.values.client import ClientInfo
 from replication import framing, protocol, rules
 from replication.manifest import DIGEST_HEADER, PROTOCOL, VERSIONS, VERSIONS_HEADER
 from s3.request.bodies import parsed, read_document
@@ -14,11 +12,9 @@ from s3.request.subject import bucket_of, key_of
 from s3.shapes.replication import parse_replication, replication_result
 from s3.wire import Call, Reply, header, xml_reply
 
-_COMMON_HEADERS = ("referer", "user-agent")
-
 
 async def get_rules(call: Call, store: Store) -> Reply:
-    stored = await rules.get(store, _requester(call), bucket_of(call).name)
+    stored = await rules.get(store, call.who, bucket_of(call).name)
     if stored is None:
         raise ReplicationConfigurationNotFoundError(bucket_name=call.bucket)
     return xml_reply(replication_result(stored))
@@ -26,12 +22,12 @@ async def get_rules(call: Call, store: Store) -> Reply:
 
 async def put_rules(call: Call, store: Store) -> Reply:
     given = await parsed(parse_replication, await read_document(call))
-    await rules.put(store, _requester(call), bucket_of(call).name, given)
+    await rules.put(store, call.who, bucket_of(call).name, given)
     return Reply(200)
 
 
 async def delete_rules(call: Call, store: Store) -> Reply:
-    await rules.delete(store, _requester(call), bucket_of(call).name)
+    await rules.delete(store, call.who, bucket_of(call).name)
     return Reply(204, body=None)
 
 
@@ -49,7 +45,7 @@ async def get_protocol(call: Call, store: Store) -> Reply:
 
 async def put_replica(call: Call, store: Store) -> Reply:
     manifest, content = await framing.decode(call.body, call.headers.get(DIGEST_HEADER, ""))
-    who, bucket = _requester(call), bucket_of(call).name
+    who, bucket = call.who, bucket_of(call).name
     progress = await protocol.apply(store, who, bucket, key_of(call), manifest, content)
     return Reply(200) if progress is None else _json_reply(progress)
 
@@ -57,22 +53,9 @@ async def put_replica(call: Call, store: Store) -> Reply:
 async def list_replicas(call: Call, store: Store) -> Reply:
     rank = -number("marker", call.query.get("marker", "0"), least=0, most=2**63 - 1)
     key = call.query.get("key-marker", "").partition("\0")[0]
-    who, bucket = _requester(call), bucket_of(call).name
+    who, bucket = call.who, bucket_of(call).name
     return _json_reply(await protocol.list_versions(store, who, bucket, key, rank))
 
 
 def _json_reply(value: object) -> Reply:
     return Reply(200, [(b"content-type", b"application/json")], msgspec.json.encode(value))
-
-
-def _requester(call: Call) -> Requester:
-    """These operations act on no S3 header or parameter, so none may satisfy a condition."""
-    common = {name: text for name, text in call.headers.items() if name in _COMMON_HEADERS}
-    client = ClientInfo(
-        peer=call.peer,
-        secure=call.secure,
-        auth_type=call.auth_type,
-        signature_version=call.signature_version,
-        headers=common,
-    )
-    return Requester(call.found.question.access_key, client)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from buckets import control
-from core.errors import AccessDenied, InvalidArgument
+from core.errors import InvalidArgument
+from objects.services import buckets
 from objects.store import Store
 from s3.request.paging import number, read_token, write_token
 from s3.shapes.buckets import BucketRow, Party, buckets_result
@@ -14,9 +14,6 @@ MAX_BUCKETS = 10_000
 
 async def list_buckets(call: Call, store: Store) -> Reply:
     """GET /: the buckets of the caller's account, by name."""
-    caller = call.caller
-    if caller is None:
-        raise AccessDenied()
     query = call.query
     asked = query.get("max-buckets")
     most = MAX_BUCKETS if asked is None else number("max-buckets", asked, least=1, most=MAX_BUCKETS)
@@ -26,7 +23,7 @@ async def list_buckets(call: Call, store: Store) -> Reply:
     if prefix is not None and "\0" in prefix:
         # No name holds it, the database takes it in no text, and XML could not say it again.
         raise InvalidArgument(argument_name="prefix", argument_value=prefix)
-    found = await store.ask(control.list_for, caller.tenant_id, prefix or "", after, most + 1)
+    caller, found = await buckets.list_own(store, call.who, prefix or "", after, most + 1)
     shown = found[:most]
     rows = [
         BucketRow(name=bucket.name, created=bucket.created, region=bucket.region)

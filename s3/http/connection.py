@@ -69,12 +69,14 @@ class Connection(asyncio.Protocol):
     __slots__ = (
         "_connections", "_has_begun", "_headers", "_in_head", "_is_broken", "_is_eof", "_parser",
         "_peer", "_reading", "_since", "_skipped", "_stalled_since", "_start", "_unfinished",
-        "_unparsed", "_untaken", "_url", "_waiting", "answering", "is_tls", "loop", "transport",
+        "_unparsed", "_untaken", "_url", "_waiting", "answering", "is_tls", "loop",
+        "tls_version", "transport",
         "unread",
     )  # fmt: skip
 
     transport: asyncio.Transport
     is_tls: bool
+    tls_version: str | None
 
     def __init__(self, connections: Company) -> None:
         self._connections = connections
@@ -100,7 +102,9 @@ class Connection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
         self._peer = transport.get_extra_info("peername")
-        self.is_tls = transport.get_extra_info("ssl_object") is not None
+        tls = transport.get_extra_info("ssl_object")
+        self.is_tls = tls is not None
+        self.tls_version = None if tls is None else (tls.version() or "").removeprefix("TLSv")
         self._connections.came(self)
 
     def connection_lost(self, _: Exception | None) -> None:
@@ -284,7 +288,7 @@ class Connection(asyncio.Protocol):
             query,
             self._headers,
             self._peer,
-            is_tls=self.is_tls,
+            tls_version=self.tls_version,
         )
 
     def _end(self, *, is_read: bool) -> None:

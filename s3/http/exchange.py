@@ -55,14 +55,15 @@ def http_scope(
     headers: Headers,
     peer: object,
     *,
-    is_tls: bool,
+    tls_version: str | None,
 ) -> Message:
     """What ASGI says of a request before its body."""
     return {
         "type": "http",
         "http_version": version,
         "method": method.decode("ascii"),
-        "scheme": "https" if is_tls else "http",
+        "scheme": "http" if tls_version is None else "https",
+        "tls_version": tls_version,
         "raw_path": path,
         "query_string": query,
         "headers": headers,
@@ -75,6 +76,7 @@ class Line(Protocol):
 
     transport: asyncio.Transport
     is_tls: bool
+    tls_version: str | None
     loop: asyncio.AbstractEventLoop
     answering: Exchange | None
     # There while the client has not read enough of what was sent.
@@ -234,7 +236,9 @@ class Refusal(Exchange):
         peer: object,
     ) -> None:
         shown = url.partition(b"?")[0][:_SHOWN_BYTES]
-        scope = http_scope("1.1", method, shown, b"", headers, peer, is_tls=connection.is_tls)
+        scope = http_scope(
+            "1.1", method, shown, b"", headers, peer, tls_version=connection.tls_version
+        )
         scope["status"] = status
         super().__init__(connection, scope, keeps_alive=False)
         self.is_whole = True

@@ -144,7 +144,6 @@ OPERATION = Operation(
     query=(),
     optional=(),
     header="",
-    action="",
     wants_version=False,
     body="form",
     handler=serve,

@@ -13,8 +13,8 @@ from core.errors import (
     SignatureDoesNotMatch,
 )
 from core.signing import sigv4, sigv4_claim
-from objects.access.authorization import check_standing
 from objects.metadata.found import Question
+from objects.services.admission import check_standing
 from objects.store import Store
 from s3.auth.gate import TOKEN
 from s3.request.headers import as_sent

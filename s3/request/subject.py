@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from objects.values.lock_state import BYPASS
 from s3.wire import Call
 
 if TYPE_CHECKING:
@@ -22,3 +23,19 @@ def key_of(call: Call) -> str:
     key = call.key
     assert key is not None
     return key
+
+
+def bucket_name(call: Call) -> str:
+    """The name of the request's bucket, which operations on buckets and objects have."""
+    assert call.bucket is not None
+    return call.bucket
+
+
+def version_of(call: Call) -> tuple[str, str, str | None]:
+    """The bucket, key and version id that the request names, as services take them."""
+    return bucket_name(call), key_of(call), call.query.get("versionId")
+
+
+def bypasses_governance(call: Call) -> bool:
+    """Whether the request asks to bypass governance retention."""
+    return call.headers.get(BYPASS, "").lower() == "true"

@@ -6,13 +6,10 @@ import asyncio
 import gzip
 import re
 from collections import OrderedDict
-from contextlib import aclosing
 from weakref import WeakKeyDictionary
 
-from core.io.streams import read_all
-from objects.encryption import data_keys
-from objects.metadata.found import Found, VersionView
-from objects.services.versions.version_bodies import Copied
+from objects.metadata.found import VersionView
+from objects.services.versions.read import Readable
 from objects.store import Store
 from s3.wire import Call
 
@@ -62,11 +59,10 @@ def negotiate(call: Call, version: VersionView, headers: dict[str, str]) -> bool
     return _ACCEPTS_GZIP.search(call.headers.get("accept-encoding", "")) is not None
 
 
-async def compressed(store: Store, found: Found, version: VersionView) -> bytes:
-    assert found.bucket is not None
-    if version.encryption is not None:  # a disabled key must also stop what is cached
-        await data_keys.unwrap(store, version.encryption)
-    loop, key = asyncio.get_running_loop(), (found.bucket.id, version.id, version.etag)
+async def compressed(store: Store, readable: Readable) -> bytes:
+    version = readable.version
+    await readable.require_key(store)  # a disabled key must also stop what is cached
+    loop, key = asyncio.get_running_loop(), (readable.bucket.id, version.id, version.etag)
     if loop not in _caches:
         _caches[loop] = _Cache()
     cache = _caches[loop]
@@ -74,8 +70,12 @@ async def compressed(store: Store, found: Found, version: VersionView) -> bytes:
         return body
     async with cache.slots:
         if (body := cache.get(key)) is None:
-            async with aclosing(Copied(store, found, 0, version.size)) as content:
-                text = await read_all(content, MAX_BYTES)
+            reading, text = await readable.open(store), bytearray()
+            try:
+                while piece := await reading.next():
+                    text += piece
+            finally:
+                await reading.close()
             body = await asyncio.to_thread(gzip.compress, text, 6, mtime=0)
             cache.put(key, body)
     return body

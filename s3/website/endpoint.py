@@ -21,11 +21,12 @@ from core.errors import (
     StoreError,
 )
 from core.names import check_key
-from objects.access import authorization
-from objects.metadata.found import Found, Question
+from objects.access.requester import Requester
+from objects.metadata.found import Question
+from objects.services.versions import read
 from objects.store import Store
-from objects.values.client import ClientInfo
 from s3.handlers import cors
+from s3.request.subject import bucket_name
 from s3.request.target import Hosts, decode
 from s3.website import pages
 from s3.wire import Call, Header, Operation, Reply, header
@@ -56,6 +57,8 @@ async def serve(call: Call, store: Store) -> Reply:
     call.found = await store.look(Question(None, call.bucket))
     if call.found.bucket is None:
         raise NoSuchBucket()
+    if call.found.bucket.suspended:
+        raise AccessDenied()
     site = call.found.bucket.configuration.get(Website)
     if site is None:
         raise NoSuchWebsiteConfiguration()
@@ -67,42 +70,35 @@ async def serve(call: Call, store: Store) -> Reply:
     except (AccessDenied, NoSuchKey) as error:
         if rule := site.rule_for(path, error.status):
             return _follow(call, rule, path)
-        if site.error_document and (found := await _readable(call, store, site.error_document)):
-            return await pages.error_page(call, store, found, error.status)
+        if site.error_document and (page := await _readable(call, store, site.error_document)):
+            return await pages.error_page(call, store, page, error.status)
         raise
 
 
 async def _page(call: Call, store: Store, site: Website, path: str) -> Reply:
     is_folder = not path or path.endswith("/")
     try:
-        call.found = await _find(call, store, f"{path}{site.index_document}" if is_folder else path)
+        page = await _find(call, store, f"{path}{site.index_document}" if is_folder else path)
     except (AccessDenied, NoSuchKey):
         if is_folder or not await _readable(call, store, f"{path}/{site.index_document}"):
             raise
         return _redirect(302, _with_query(call, _path_of(f"{path}/")))
-    assert call.found.version is not None
-    location = call.found.version.headers.get(_REDIRECT, "")
+    call.found.version = page.version  # for the access log
+    location = page.version.headers.get(_REDIRECT, "")
     if location.startswith(("/", "http://", "https://")):
         return _redirect(301, location)
-    return await pages.page(call, store, call.found)
+    return await pages.page(call, store, page)
 
 
-async def _find(call: Call, store: Store, key: str) -> Found:
+async def _find(call: Call, store: Store, key: str) -> read.Readable:
     try:
         check_key(key)
     except StoreError:
         raise NoSuchKey() from None
-    found = await store.look(Question(None, call.bucket, key, None, True))
-    # Other headers and the query have no effect here, so they must satisfy no condition.
-    headers = {name: call.headers[name] for name in call.headers.keys() & ("referer", "user-agent")}
-    client = ClientInfo(peer=call.peer, secure=call.secure, headers=headers)
-    authorization.require(found, client, "s3:GetObject", key)
-    if found.version is None or found.version.is_marker:
-        raise NoSuchKey()
-    return found
+    return await read.find_page(store, Requester(None, call), bucket_name(call), key)
 
 
-async def _readable(call: Call, store: Store, key: str) -> Found | None:
+async def _readable(call: Call, store: Store, key: str) -> read.Readable | None:
     try:
         return await _find(call, store, key)
     except (AccessDenied, NoSuchKey):
@@ -155,7 +151,6 @@ OPERATION = Operation(
     query=(),
     optional=(),
     header="",
-    action="s3:GetObject",
     wants_version=True,
     body="none",
     handler=serve,

@@ -5,13 +5,11 @@ from __future__ import annotations
 import mimetypes
 
 from core import clock
-from core.errors import AccessDenied
 from core.ranges import ByteRange, content_range, parse_range
-from objects.metadata.found import Found, VersionView
-from objects.services.versions import read
+from objects.metadata.found import VersionView
+from objects.services.versions.read import Readable
 from objects.store import Store
 from objects.values.conditions import judge_read, still_applies, told_date
-from objects.values.envelope import SSE_C
 from s3.website import compression
 from s3.wire import Call, Reply, header
 
@@ -19,9 +17,9 @@ _PASSED_ON = ("content-disposition", "content-encoding", "content-language", "ex
 _BINARY = "application/octet-stream"
 
 
-async def page(call: Call, store: Store, found: Found) -> Reply:
-    version = _version(found)
-    headers = _content_headers(found, version)
+async def page(call: Call, store: Store, readable: Readable) -> Reply:
+    version = _version(readable)
+    headers = _content_headers(readable, version)
     is_html = headers["content-type"].lower().startswith("text/html")
     if "cache-control" in version.headers or "expires" not in version.headers:
         default = "no-cache" if is_html else f"max-age={store.config.websites.max_age_s:.0f}"
@@ -41,28 +39,26 @@ async def page(call: Call, store: Store, found: Found) -> Reply:
     headers["accept-ranges"] = "bytes"
     if part is not None:
         headers["content-range"] = content_range(part, version.size)
-    return await _reply(call, store, found, 200 if part is None else 206, headers, part, is_gzip)
+    return await _reply(call, store, readable, 200 if part is None else 206, headers, part, is_gzip)
 
 
-async def error_page(call: Call, store: Store, found: Found, status: int) -> Reply:
+async def error_page(call: Call, store: Store, readable: Readable, status: int) -> Reply:
     """It has no validators, so that caches do not take it for the page that was asked for."""
-    version = _version(found)
-    headers = _content_headers(found, version) | {"cache-control": "no-cache"}
+    version = _version(readable)
+    headers = _content_headers(readable, version) | {"cache-control": "no-cache"}
     is_gzip = compression.negotiate(call, version, headers)
-    return await _reply(call, store, found, status, headers, None, is_gzip)
+    return await _reply(call, store, readable, status, headers, None, is_gzip)
 
 
-def _version(found: Found) -> VersionView:
-    version = read.require_readable(found)
-    if version.encryption is not None and version.encryption.mode == SSE_C:
-        raise AccessDenied()
-    return version
+def _version(readable: Readable) -> VersionView:
+    readable.require_restored()
+    return readable.version
 
 
-def _content_headers(found: Found, version: VersionView) -> dict[str, str]:
+def _content_headers(readable: Readable, version: VersionView) -> dict[str, str]:
     kind = version.headers.get("content-type")
     if kind is None or kind == "binary/octet-stream":  # the uploader gave none
-        extension = str(found.question.key).rpartition(".")[2].lower()
+        extension = readable.key.rpartition(".")[2].lower()
         kind = mimetypes.types_map.get(f".{extension}", _BINARY)
     passed_on = {name: version.headers[name] for name in _PASSED_ON if name in version.headers}
     return {"content-type": kind, **passed_on}
@@ -78,19 +74,19 @@ def _range(call: Call, version: VersionView) -> ByteRange | None:
 async def _reply(
     call: Call,
     store: Store,
-    found: Found,
+    readable: Readable,
     status: int,
     headers: dict[str, str],
     part: ByteRange | None,
     is_gzip: bool,
 ) -> Reply:
-    version = _version(found)
+    version = _version(readable)
     encoded = [header(name.encode(), value) for name, value in headers.items()]
     if is_gzip:
-        body = await compression.compressed(store, found, version)
+        body = await compression.compressed(store, readable)
         return Reply(status, [*encoded, (b"content-encoding", b"gzip")], body)
     length = version.size if part is None else len(part)
     if call.method == "HEAD":
         return Reply(status, encoded, None, length)
-    reading = await read.open(store, found, part)
+    reading = await readable.open(store, part)
     return Reply(status, encoded, reading if reading.whole is None else reading.whole, length)

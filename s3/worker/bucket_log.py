@@ -8,7 +8,7 @@ from time import monotonic
 from buckets.values import BucketView
 from core.errors import StoreError
 from objects.access_logs.records import Record
-from objects.services.access_logs import delivery
+from objects.services.access_logs import recording
 from objects.store import Store
 from s3.wire import Call, Reply
 
@@ -23,8 +23,6 @@ _OPERATIONS = {
     "UploadPartCopy": "REST.COPY.PART",
 }
 _RESOURCES = {"logging": "LOGGING_STATUS", "policy": "BUCKETPOLICY", "uploadId": "UPLOAD"}
-_AUTH_TYPES = {"REST-HEADER": "AuthHeader", "REST-QUERY-STRING": "QueryString", "POST": "HtmlForm"}
-_SIGNATURES = {"AWS": "SigV2", "AWS4-HMAC-SHA256": "SigV4"}
 
 
 def log_request(
@@ -35,8 +33,15 @@ def log_request(
     error: StoreError | None,
     reply: Reply | None,
 ) -> None:
-    record = _record(call, _operation(call), call.key, status, error)
-    record.method = call.method
+    record = Record(
+        operation=_operation(call),
+        status=status,
+        request_id=call.request_id,
+        requester=call.caller and call.caller.arn,
+        key=call.key,
+        method=call.method,
+        error_code=error.public.code if error else None,
+    )
     record.target = (call.raw_path + b"?" + call.raw_query).decode("latin-1").removesuffix("?")
     record.bytes_sent, record.duration_s = call.bytes_out, monotonic() - call.started
     if call.found.version is not None and status < 400:
@@ -45,42 +50,7 @@ def log_request(
         record.object_size = call.body.length
     written = dict(reply.headers).get(b"x-amz-version-id") if reply else None
     record.version_id = written.decode() if written else call.query.get("versionId")
-    delivery.add(store, bucket, record)
-
-
-def log_key(
-    store: Store,
-    bucket: BucketView,
-    call: Call,
-    operation: str,
-    key: str,
-    version_id: str | None,
-    error: StoreError | None = None,
-) -> None:
-    """A further key that a request touches: the source of a copy, or one of many to delete."""
-    if delivery.is_logged(bucket):
-        record = _record(call, operation, key, error.public.status if error else 200, error)
-        record.version_id = version_id
-        delivery.add(store, bucket, record)
-
-
-def _record(
-    call: Call, operation: str, key: str | None, status: int, error: StoreError | None
-) -> Record:
-    return Record(
-        operation=operation,
-        status=status,
-        request_id=call.request_id,
-        peer=call.peer,
-        requester=call.caller and call.caller.arn,
-        key=key,
-        error_code=error.public.code if error else None,
-        referer=call.headers.get("referer"),
-        user_agent=call.headers.get("user-agent"),
-        signature_version=_SIGNATURES.get(call.signature_version or ""),
-        auth_type=_AUTH_TYPES.get(call.auth_type or ""),
-        host=call.host,
-    )
+    recording.add_request(store, bucket, call, record)
 
 
 def _operation(call: Call) -> str:

@@ -11,7 +11,8 @@ from decimal import Decimal, InvalidOperation
 from functools import lru_cache
 from typing import Any
 
-from tenants.policy.patterns import Context, Patterns
+from tenants.policy import kms_keys
+from tenants.policy.patterns import Context, Implied, Inherited, Patterns, Undecided
 from tenants.policy.vocabulary import normalize_key
 
 _Test = Callable[[str, Context], bool]
@@ -65,11 +66,19 @@ class Condition:
         self._key = normalize_key(key)
         self._values = values
         self._test = _compile(self._operator, values, variables)
+        if self._key == kms_keys.CONDITION_KEY and self._operator in _STRINGS:
+            test = _compile(self._operator, kms_keys.with_names(values), variables)
+            self._test = lambda value, context: any(
+                test(spelling, context) for spelling in kms_keys.spellings(value)
+            )
 
     def holds(self, context: Context) -> bool:
         actual = context(self._key)
         if self._operator == "Null":
-            return self._test("false" if actual else "true", context)
+            if isinstance(actual, Inherited):
+                raise Undecided
+            is_named = actual and not isinstance(actual, Implied)
+            return self._test("false" if is_named else "true", context)
         if not actual and self._if_exists:
             return True
         results = [self._test(value, context) != self._negated for value in actual]
@@ -89,6 +98,7 @@ class Condition:
             self._operator in _STRINGS
             and self._key in _IDENTIFYING_KEYS
             and set("*?$").isdisjoint("".join(self._values))
+            and "anonymous" not in map(str.lower, self._values)
         )
 
 

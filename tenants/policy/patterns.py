@@ -14,6 +14,18 @@ _VARIABLE = re.compile(r"\$\{([^{},]+)(?:, *'([^']*)' *)?\}")
 _ESCAPES = ("*", "?", "$")
 
 
+class Implied(tuple[str, ...]):
+    """Values that a default supplied. They compare as usual, but `Null` finds the key absent."""
+
+
+class Inherited(tuple[str, ...]):
+    """Values from an earlier request, which may or may not have named them."""
+
+
+class Undecided(Exception):
+    """Raised by a context that cannot know a key. An Allow then applies, and a Deny does not."""
+
+
 def no_context(key: str) -> Sequence[str]:
     return ()
 

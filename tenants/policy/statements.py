@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from tenants.policy.conditions import Condition
-from tenants.policy.patterns import Context, Patterns, no_context
+from tenants.policy.patterns import Context, Patterns, Undecided, no_context
 from tenants.policy.vocabulary import ACTIONS
 
 EVERYONE = "*"
@@ -48,9 +48,19 @@ class Statement:
     def applies(self, resource: str, context: Context, names: Collection[str]) -> bool:
         if self.principals is not None and self.principals.isdisjoint(names) != self.not_principal:
             return False
-        if self.resources.matches(resource, context) == self.not_resource:
-            return False
-        return not self.conditions or all(one.holds(context) for one in self.conditions)
+        try:
+            if self.resources.matches(resource, context) == self.not_resource:
+                return False
+        except Undecided:
+            return self.decision.allowed
+        for condition in self.conditions:
+            try:
+                if not condition.holds(context):
+                    return False
+            except Undecided:
+                if not self.decision.allowed:
+                    return False
+        return True
 
 
 class Policy:

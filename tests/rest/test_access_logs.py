@@ -76,7 +76,7 @@ def test_every_api_leaves_records(site, api, s3, versioned, logs):
         ("API.GET.OBJECT", "a%20b", "200", "-"),
         ("BATCH.MOVE.OBJECT_PUT", "c", "200", "-"),
         ("BATCH.MOVE.OBJECT", "a%20b", "200", "-"),
-        ("BATCH.DELETE.OBJECT", "c", "200", "-"),
+        ("BATCH.DELETE.OBJECT", "c", "204", "-"),
         ("REST.POST.MULTI_OBJECT_DELETE", "-", "200", "-"),
     ]
     put, root = found[0], f"arn:aws:iam::{api.tenant.account_id}:root"
@@ -136,7 +136,7 @@ def test_a_stranger_who_takes_the_targets_name_gets_nothing(site, api, other, s3
 
 
 def test_a_delivery_is_retried_and_the_buffer_is_bounded(site, s3, versioned, logs, monkeypatch):
-    failures, put = [SlowDown()], delivery.write.put
+    failures, put = [SlowDown()], delivery.writing.put
 
     async def fail_once(*arguments):
         if failures:
@@ -144,7 +144,7 @@ def test_a_delivery_is_retried_and_the_buffer_is_bounded(site, s3, versioned, lo
         return await put(*arguments)
 
     monkeypatch.setattr(buffer, "_RETRY_S", 0)
-    monkeypatch.setattr(delivery.write, "put", fail_once)
+    monkeypatch.setattr(delivery.writing, "put", fail_once)
     s3.head_bucket(Bucket=versioned)
     monkeypatch.setattr(buffer, "MAX_BUFFERED_BYTES", 1)
     s3.list_objects(Bucket=versioned)

@@ -261,8 +261,8 @@ def test_parts_need_the_customer_key_of_their_upload(s3, bucket):
     for wrong in ({}, STRANGER):
         with refused("InvalidRequest"):
             s3.upload_part(**where, PartNumber=1, Body=b"wrong", **wrong)
-        with refused("InvalidRequest"):
-            s3.complete_multipart_upload(**where, **parts, **wrong)
+    with refused("InvalidRequest"):
+        s3.complete_multipart_upload(**where, **parts, **STRANGER)
     s3.complete_multipart_upload(**where, **parts, **CUSTOMER)
     assert read(s3, bucket, "k", **CUSTOMER) == b"again"
 

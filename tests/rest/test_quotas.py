@@ -12,8 +12,8 @@ from core.errors import QuotaExceeded
 from core.io import bridge
 from core.observability import metrics
 from objects.access.authorization import look_up
+from objects.engine import writing as write
 from objects.metadata.commits import Commits, Row
-from objects.services.versions import write
 from objects.values.draft import Draft
 from objstore_django import statements
 from replication.models import Link

@@ -13,9 +13,9 @@ from buckets.models import StorageClass
 from core.io import bridge
 from core.names import new_id
 from objects import blocking
+from objects.engine import reading as read
 from objects.models import RemoteCopy, Version
 from objects.services.tiers import moves
-from objects.services.versions import read
 from objects.tiers import copies, remote
 from storage_nodes.models import Drive, Node, Zone
 from tests.rest.boto import boto_client, refused

@@ -11,9 +11,9 @@ import psycopg
 
 from core.config import config
 from core.names import new_id
+from objects.engine.writing import described
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
-from objects.services.versions.write import described
 from objects.values.draft import Conditions, Draft
 from tests.support.namespace import Namespace
 

@@ -20,11 +20,15 @@ from core.errors import NotEnoughShards, SegmentClosed
 from core.io.streams import Whole
 from core.names import new_id, random_hex
 from core.ranges import ByteRange
+from objects.access.requester import Requester
+from objects.engine import reading as read
+from objects.engine import writing as write
 from objects.metadata.found import Found, Question
 from objects.segments import Located, Payload, Refresh, Stored
-from objects.services.versions import delete, read, write
+from objects.services.versions import delete
 from objects.services.versions.delete import Deleted
 from objects.store import Store
+from objects.values.client import ClientInfo
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
 from tenants import accounts
 
@@ -221,13 +225,13 @@ class Verbs:
         found = await self.look(key, version_id)
         if found.version is None or found.version.is_marker:
             return None
-        return await drained(await read.open(self.store, found, part))
+        return await drained(await read.open_version(self.store, found.version, part))
 
     async def delete(
         self, key: str, version_id: str | None = None, conditions: Conditions = UNCONDITIONAL
     ) -> Deleted:
         found = await self.look(wants_version=False)
-        return await delete.delete(self.store, found, key, version_id, conditions)
+        return await delete.delete(self.store, *acting(found), key, version_id, conditions)
 
     async def set_versioning(self, status: str) -> None:
         found = await self.look(wants_version=False)
@@ -246,6 +250,11 @@ class Namespace(Verbs):
     ) -> None:
         super().__init__(store, access_key, bucket)
         self.segments = segments
+
+
+def acting(found: Found) -> tuple[Requester, str]:
+    """The requester and the bucket's name, for a service that is to use this look-up."""
+    return Requester(found.question.access_key, ClientInfo(), found), found.question.bucket
 
 
 def _allow(found: Found) -> None:

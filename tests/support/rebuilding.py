@@ -14,16 +14,16 @@ from django.db import connection
 from buckets import control
 from core.io.streams import Whole
 from core.names import new_id
-from objects.services import copy
+from objects.engine import copying as copy
+from objects.engine.amending import amend
 from objects.services.multipart_uploads import multipart
-from objects.services.versions import tagging
 from objects.values.draft import UNCONDITIONAL, Draft
 from objstore_django import statements
 from storage_nodes.node.identity import FORMAT, IDENTITY
 from tenants import accounts, credentials
 from tests.support.drives import CLUSTER, MemoryStorage
 from tests.support.journals import copy_changes
-from tests.support.namespace import Namespace
+from tests.support.namespace import Namespace, acting
 from tests.support.uploads import Listed
 from tests.support.work import perform
 from workers.handlers.journaling.journal import SNAPSHOT
@@ -128,7 +128,7 @@ class Story:
         key = self._key()
         found = await self._space.look(key)
         if found.version is not None and not found.version.is_marker:
-            await tagging.put(self._space.store, found, key, {"t": str(self._chance.random())})
+            await amend(self._space.store, found, key, {"tags": {"t": str(self._chance.random())}})
 
     async def _copy(self) -> None:
         source = await self._space.look(self._key(), wants_version=True)
@@ -140,9 +140,15 @@ class Story:
 
     async def _begin(self) -> None:
         found, key = await self._space.look(wants_version=False), self._key()
-        upload = await multipart.create(
-            self._space.store, found, key, Draft(), checksum_algorithm=None, checksum_type=None
+        created = await multipart.create(
+            self._space.store,
+            *acting(found),
+            key,
+            Draft(),
+            checksum_algorithm=None,
+            checksum_type=None,
         )
+        upload = created.upload_id
         self._uploads.append((key, upload))
 
     async def _send(self) -> None:
@@ -153,7 +159,7 @@ class Story:
         found = await self._space.look(wants_version=False)
         body = Whole(self._chance.randbytes(self._chance.randrange(1, 200)))
         written = await multipart.upload_part(
-            self._space.store, found, key, upload, number, body, Draft()
+            self._space.store, *acting(found), key, upload, number, body, Draft()
         )
         return Listed(number, written.etag)
 
@@ -163,7 +169,7 @@ class Story:
             part = await self._send_part(key, upload, 1)
             found = await self._space.look(wants_version=False)
             written = await multipart.complete(
-                self._space.store, found, key, upload, [part], conditions=UNCONDITIONAL
+                self._space.store, *acting(found), key, upload, [part], conditions=UNCONDITIONAL
             )
             self._remember(key, written.version_id)
 

@@ -6,9 +6,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from core.io.streams import Whole
+from objects.engine import copying
+from objects.metadata import queries
 from objects.services.multipart_uploads import multipart
+from objects.values import wire
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
-from tests.support.namespace import Namespace
+from tests.support.namespace import Namespace, acting
 
 
 @dataclass(frozen=True)
@@ -31,7 +34,13 @@ class Upload:
     async def send(self, number: int, content: bytes, **draft: Any) -> Listed:
         found = await self.space.look(wants_version=False)
         written = await multipart.upload_part(
-            self.space.store, found, self.key, self.id, number, Whole(content), Draft(**draft)
+            self.space.store,
+            *acting(found),
+            self.key,
+            self.id,
+            number,
+            Whole(content),
+            Draft(**draft),
         )
         return Listed(number, written.etag)
 
@@ -40,12 +49,18 @@ class Upload:
     ) -> Written:
         found = await self.space.look(wants_version=False)
         return await multipart.complete(
-            self.space.store, found, self.key, self.id, parts, conditions=conditions, **claims
+            self.space.store,
+            *acting(found),
+            self.key,
+            self.id,
+            parts,
+            conditions=conditions,
+            **claims,
         )
 
     async def abort(self) -> None:
         found = await self.space.look(wants_version=False)
-        await multipart.abort(self.space.store, found, self.key, self.id)
+        await multipart.abort(self.space.store, *acting(found), self.key, self.id)
 
 
 async def begin(
@@ -56,14 +71,15 @@ async def begin(
     **draft: Any,
 ) -> Upload:
     found = await space.look(wants_version=False)
-    upload_id = await multipart.create(
+    created = await multipart.create(
         space.store,
-        found,
+        *acting(found),
         key,
         Draft(**draft),
         checksum_algorithm=algorithm,
         checksum_type=kind,
     )
+    upload_id = created.upload_id
     return Upload(space, key, upload_id)
 
 
@@ -76,3 +92,10 @@ async def leftovers(space: Namespace) -> tuple[int, int]:
         space.bucket,
     )
     return rows[0][0], rows[0][1]
+
+
+async def copy_part(space, source, target, key, upload_id, number, part) -> Written:
+    """Copy from a version that was looked up earlier."""
+    store = space.store
+    upload = await queries.upload(store.lanes, wire.upload_id(upload_id), target.bucket.id, key)
+    return await copying.part_copy(store, source, target, upload, number, part)

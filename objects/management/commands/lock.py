@@ -11,10 +11,10 @@ from core.errors import NoSuchBucket
 from core.names import check_key
 from objects import blocking
 from objects.access import authorization
+from objects.access.requester import system
 from objects.metadata.found import Found
 from objects.services.versions import locking as service
-from objects.values.client import ClientInfo
-from objects.values.lock_state import BYPASS, UNLOCKED, Lock, future_date, parse_date
+from objects.values.lock_state import UNLOCKED, Lock, future_date, parse_date
 from objstore_django.commands import Answer, NounCommand, Options
 from tenants.principal import SYSTEM
 
@@ -48,15 +48,21 @@ class Command(NounCommand):
             if (until := parse_date(options["until"])) is None:
                 raise CommandError("--until is a date such as 2030-01-31, or a time in ISO 8601.")
             lock = Lock(options["mode"], future_date(until))
-        client = ClientInfo(headers={BYPASS: str(options["bypass_governance"])})
-        found = _find(options, options["version_id"])
-        version = blocking.call(service.set_retention, found, client, options["key"], lock)
-        return _described(options, version.wire_id)
+        bypass = options["bypass_governance"]
+        changed = blocking.call(
+            service.set_retention, system(), *_named(options), lock, bypass_governance=bypass
+        )
+        return _described(options, changed.version.wire_id)
 
     def hold(self, options: Options) -> Answer:
-        found, on = _find(options, options["version_id"]), options["verb"] == "hold"
-        version = blocking.call(service.set_legal_hold, found, ClientInfo(), options["key"], on)
-        return _described(options, version.wire_id)
+        on = options["verb"] == "hold"
+        changed = blocking.call(service.set_legal_hold, system(), *_named(options), on)
+        return _described(options, changed.version.wire_id)
+
+
+def _named(options: Options) -> tuple[str, str, str | None]:
+    _find(options, options["version_id"])  # for its advice to operators
+    return options["bucket"], options["key"], options["version_id"]
 
 
 def _find(options: Options, version_id: str | None) -> Found:

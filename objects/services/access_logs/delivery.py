@@ -14,8 +14,8 @@ from core.request_context import RequestContext, acting_as
 from objects.access import authorization
 from objects.access_logs.buffer import LogFile
 from objects.access_logs.records import Record
+from objects.engine import writing
 from objects.services.access_logs import targets
-from objects.services.versions import write
 from objects.store import Store
 from objects.values.draft import Draft
 from tenants.principal import SYSTEM
@@ -38,10 +38,12 @@ async def _send(store: Store, file: LogFile) -> None:
     found = await authorization.look_up(store, SYSTEM.key_id, settings.target_bucket)
     if found.bucket is None or found.bucket.account_id != settings.target_account:
         raise InvalidTargetBucketForLogging("The target bucket was deleted.")
+    if found.bucket.suspended:
+        raise InvalidTargetBucketForLogging("The target bucket's tenant is suspended.")
     targets.require_accepted(file.source, found.bucket, settings.target_prefix, name)
     body, draft = Whole(bytes(file.content)), Draft(headers={"content-type": "text/plain"})
     with acting_as(RequestContext("DeliverAccessLog", origin="job")):
-        await write.put(store, found, settings.target_prefix + name, body, draft)
+        await writing.put(store, found, settings.target_prefix + name, body, draft)
 
 
 def _file_name(file: LogFile) -> str:

@@ -13,8 +13,12 @@ from buckets.configuration.access_logging import BucketLogging
 from buckets.configuration.acl import LOG_DELIVERY
 from buckets.values import BucketView
 from core.errors import AccessDenied, InvalidTargetBucketForLogging, NoSuchBucket
-from objects.metadata.found import Found
-from objects.services import buckets
+from core.names import check_bucket_name
+from objects.access import authorization
+from objects.access.requester import Requester
+from objects.engine import bucket_changes
+from objects.engine.bucket_changes import Precondition
+from objects.store import Store
 from tenants.policy.parser import ARN_PREFIX, VERSIONS
 from tenants.policy.patterns import Context
 from tenants.policy.statements import EVERYONE
@@ -58,16 +62,42 @@ def _without_source(keys: dict[str, Sequence[str]]) -> Context:
     return lambda key: () if key.startswith("aws:source") else keys.get(key, ())
 
 
-def configure(found: Found, settings: BucketLogging | None) -> None:
+async def configure(
+    store: Store,
+    who: Requester,
+    name: str,
+    settings: BucketLogging | None,
+    precondition: Precondition | None = None,
+) -> BucketView:
     """Replace or remove a bucket's logging. Only its own tenant may, whatever a policy says."""
-    with buckets.changing(found) as source:
+    found = await authorization.authorize(store, who, "PutBucketLogging", name)
+
+    def apply(source: BucketView) -> None:
         caller = found.caller
         if caller is not SYSTEM and (caller is None or caller.tenant_id != source.tenant_id):
             raise AccessDenied("Only the bucket's tenant can change its logging.")
         if settings is None:
-            buckets.unconfigure(found, BucketLogging)
+            bucket_changes.unconfigure(found, BucketLogging)
         else:
-            buckets.configure(found, checked(source, settings))
+            bucket_changes.configure(found, checked(source, settings))
+
+    return await bucket_changes.change(store, found, apply, precondition)
+
+
+async def accept_source(
+    store: Store, who: Requester, name: str, source_name: str, prefix: str
+) -> None:
+    """Extend a bucket's policy to accept the log of another bucket of its tenant."""
+    found = await authorization.authorize(store, who, "PutBucketPolicy", name)
+    prefix = BucketLogging(name, prefix).target_prefix
+
+    def apply(target: BucketView) -> None:
+        source = control.get(check_bucket_name(source_name))
+        if source.tenant_id != target.tenant_id:
+            raise AccessDenied("For another tenant's bucket, edit the policy yourself.")
+        bucket_changes.configure(found, accepting_policy(target, source, prefix))
+
+    await bucket_changes.change(store, found, apply)
 
 
 def checked(source: BucketView, settings: BucketLogging) -> BucketLogging:

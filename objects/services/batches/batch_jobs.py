@@ -27,6 +27,8 @@ from objstore_django import statements, trail
 
 MAX_UNFINISHED_JOBS = 100
 MAX_REPORTED_ERRORS = 100
+# What workers of the previous release accept in a job's `client`.
+_CLIENT_FIELDS = ("peer", "secure", "auth_type", "signature_version", "headers")
 
 
 @dataclass(slots=True)
@@ -70,7 +72,10 @@ def start(
     subject, principal = f"{work.bucket}:{new_id().hex}", _principal(who)
     described = asdict(work) | {"at": work.at and work.at.isoformat()}
     with transaction.atomic():
-        detail = asdict(who) | {
+        detail = {
+            "credential": who.credential,
+            "client": {name: getattr(who.client, name) for name in _CLIENT_FIELDS},
+            "tls_version": who.client.tls_version,
             "work": described,
             "principal": principal,
             "concurrency": concurrency,
@@ -99,8 +104,11 @@ def cancel(who: Requester, job_id: UUID) -> JobStatus:
 
 def parse_detail(detail: dict[str, Any]) -> tuple[Requester, PrefixOperation]:
     work = detail["work"]
+    client = {name: detail["client"][name] for name in _CLIENT_FIELDS}
     return (
-        Requester(detail["credential"], ClientInfo(**detail["client"])),
+        Requester(
+            detail["credential"], ClientInfo(**client, tls_version=detail.get("tls_version"))
+        ),
         PrefixOperation(**work | {"at": work["at"] and datetime.fromisoformat(work["at"])}),
     )
 

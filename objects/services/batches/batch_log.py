@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
-from buckets.values import BucketView
-from core import request_context
 from core.errors import StoreError
 from objects.access.requester import Requester
-from objects.access_logs.records import Record
-from objects.metadata.found import Question
-from objects.services.access_logs import delivery
+from objects.metadata.found import Found, Question
+from objects.services.access_logs import recording
 from objects.services.batches.batch_plan import Item
 from objects.store import Store
 
@@ -20,25 +16,30 @@ async def log_items(
     store: Store, who: Requester, outcomes: Sequence[tuple[Item, StoreError | None]]
 ) -> None:
     """One record for each item's key, and one more for its destination."""
-    context = request_context.current.get() or request_context.RequestContext("")
-    buckets: dict[str, BucketView | None] = {}
+    buckets: dict[str, Found | None] = {}
     for item, error in outcomes:
         operation = f"BATCH.{item.operation.upper()}.OBJECT"
         places = {item.destination: f"{operation}_PUT", (item.bucket, item.key): operation}
         for (name, key), shown in places.items():
             if name not in buckets:
-                buckets[name] = None
-                with suppress(StoreError):  # the log must not hide the batch's results
-                    buckets[name] = (await store.look(Question(None, name))).bucket
-            if (bucket := buckets[name]) is not None and delivery.is_logged(bucket):
-                record = Record(
-                    operation=shown,
-                    status=error.public.status if error else 200,
-                    request_id=context.request_id,
-                    peer=who.client.peer,
-                    requester=context.principal,
-                    key=key,
-                    error_code=error.public.code if error else None,
-                    version_id=item.version_id if shown == operation else None,
+                buckets[name] = await _bucket(store, name)
+            if (found := buckets[name]) is not None:
+                version_id = item.version_id if shown == operation else None
+                recording.add_step(
+                    store, who, found, shown, key, version_id=version_id, error=error
                 )
-                delivery.add(store, bucket, record)
+
+
+async def log_listing(
+    store: Store, who: Requester, bucket: str, prefix: str, error: StoreError | None
+) -> None:
+    """A page of the keys that a prefix operation lists. The record's key is the prefix."""
+    if (found := await _bucket(store, bucket)) is not None:
+        recording.add_step(store, who, found, "BATCH.LIST.BUCKET", prefix, error=error)
+
+
+async def _bucket(store: Store, name: str) -> Found | None:
+    try:
+        return await store.look(Question(None, name))
+    except StoreError:  # the log must not hide the batch's results
+        return None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from urllib.parse import quote
 from uuid import UUID
 
 from buckets.configuration.acl import Acl
@@ -11,23 +10,23 @@ from buckets.configuration.encryption import BucketEncryption
 from core.errors import (
     AccessDenied,
     InvalidArgument,
+    InvalidRequest,
     NoSuchBucket,
-    NoSuchKey,
     NoSuchVersion,
     PreconditionFailed,
     StoreError,
 )
 from core.names import check_key, new_id
-from objects.access import authorization
+from objects.access import authorization, copies
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
+from objects.access.parameters import Parameters
 from objects.access.requester import Requester
+from objects.engine.copying import PlannedCopy
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
-from objects.services.copy import PlannedCopy
 from objects.services.listings import history
 from objects.store import Store
-from objects.values import encryption_headers as sse
 from objects.values import wire
 from objects.values.draft import Conditions, Draft
 from objects.values.envelope import SSE_C, EncryptionRequest
@@ -80,9 +79,14 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     target = await authorization.look_up(store, who.credential, bucket)
     if target.bucket is None:
         raise NoSuchBucket(bucket_name=bucket)
-    source = await _source(store, who, item, target)
-    version = source.version
-    assert version is not None
+    named = copies.Source(bucket=item.bucket, key=item.key, version_id=item.version_id)
+    source = await authorization.look_up(
+        store, who.credential, item.bucket, item.key, item.version_id
+    )
+    try:
+        version = copies.require_source(target, source, who, named, copies_tags=True)
+    except InvalidRequest:
+        raise NoSuchVersion("The version is a delete marker.", key=item.key) from None
     draft = Draft(
         headers=version.headers,
         metadata=version.metadata,
@@ -97,7 +101,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         draft.conditions = Conditions(if_version=item.if_version)
     elif item.if_version not in (None, version.id):
         raise PreconditionFailed("The object was overwritten meanwhile.")
-    _require_write(target, who, item, draft)
+    copies.require_target(target, who, key, named, draft, None)
     if item.operation == "restore":
         history.require_restorable(target.bucket)
         if version.is_latest:
@@ -123,14 +127,14 @@ def _validate(item: Item) -> None:
 async def _plan_delete(store: Store, who: Requester, item: Item) -> Plan:
     body: dict[str, object]
     if item.version_id is None:
-        kind, action, body = "delete", "s3:DeleteObject", {"id": new_id()}
+        kind, body = "delete", {"id": new_id()}
     else:
-        kind, action = "delete_version", "s3:DeleteObjectVersion"
+        kind = "delete_version"
         version = wire.version_id(item.version_id)
         body = {"version_id": None if version == wire.NULL_ID else version}
     found = await authorization.look_up(store, who.credential, item.bucket)
-    overrides = {"s3:versionid": item.version_id}
-    authorization.require(found, who.client, action, item.key, overrides=overrides)
+    parameters = Parameters(version_id=item.version_id)
+    authorization.require_operation(found, who, "DeleteObject", item.key, parameters)
     assert found.bucket is not None
     if item.version_id is not None and found.bucket.object_lock:
         await _refuse_locked(store, item)
@@ -148,37 +152,6 @@ async def _refuse_locked(store: Store, item: Item) -> None:
     ).version
     if version is not None and (version.lock.hold or version.lock.is_retained):
         raise AccessDenied(LOCKED)
-
-
-async def _source(store: Store, who: Requester, item: Item, target: Found) -> Found:
-    source = await authorization.look_up(
-        store, who.credential, item.bucket, item.key, item.version_id
-    )
-    action = "s3:GetObject" if item.version_id is None else "s3:GetObjectVersion"
-    authorization.require_of_source(target, source, who.client, action)
-    if source.version is None or source.version.is_marker:
-        if not authorization.may_learn_absence(source, who.client, item.key):
-            raise AccessDenied()
-        if item.version_id is None:
-            raise NoSuchKey(key=item.key)
-        raise NoSuchVersion("The version does not exist or is a delete marker.", key=item.key)
-    if source.version.tags:
-        authorization.require_of_source(target, source, who.client, f"{action}Tagging")
-    return source
-
-
-def _require_write(target: Found, who: Requester, item: Item, draft: Draft) -> None:
-    """Policies see the headers of the equivalent CopyObject request."""
-    version = f"?versionId={item.version_id}" if item.version_id else ""
-    headers = {"x-amz-copy-source": quote(f"{item.bucket}/{item.key}") + version}
-    if draft.storage_class != "STANDARD":
-        headers["x-amz-storage-class"] = draft.storage_class
-    headers |= sse.describe(draft.encryption)
-    if draft.acl and (canned := Acl.loads(draft.acl).canned):
-        headers["x-amz-acl"] = canned
-    client, key = replace(who.client, headers=who.client.headers | headers), item.destination[1]
-    authorization.require(target, client, "s3:PutObject", key, tags=draft.tags)
-    authorization.require_for_draft(target, client, key, draft)
 
 
 def _kept_encryption(source: Found, target: Found) -> EncryptionRequest | None:

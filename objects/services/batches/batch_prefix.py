@@ -7,14 +7,17 @@ from datetime import datetime
 from uuid import UUID
 
 from core.db.pools import LISTING
-from core.errors import InvalidArgument, NoSuchBucket, NoSuchVersion
+from core.errors import AccessDenied, InvalidArgument, NoSuchBucket, NoSuchVersion
 from objects.access.authorization import look_up
-from objects.access.requester import Requester, authorize_listing
+from objects.access.listings import authorize_listing
+from objects.access.requester import Requester
+from objects.engine import paging
 from objects.metadata.found import BucketView
 from objects.services.batches import batch
 from objects.services.batches.batch import Result
+from objects.services.batches.batch_log import log_listing
 from objects.services.batches.batch_plan import Item
-from objects.services.listings import history, listing
+from objects.services.listings import history
 from objects.store import Store
 from objects.values import wire
 
@@ -68,8 +71,12 @@ async def check(store: Store, who: Requester, work: PrefixOperation) -> BucketVi
         raise InvalidArgument(
             "A restore needs `at`; no other operation has it.", argument_name="at"
         )
-    action = history.LIST_VERSIONS if is_restore else "s3:ListBucket"
-    _, bucket = await authorize_listing(store, who, action, work.bucket, work.prefix)
+    operation = history.LIST_VERSIONS if is_restore else "ListObjects"
+    try:
+        _, bucket = await authorize_listing(store, who, operation, work.bucket, work.prefix)
+    except AccessDenied as error:
+        await log_listing(store, who, work.bucket, work.prefix, error)
+        raise
     if work.operation in ("copy", "move"):
         await _check_destination(store, who, work)
     elif work.dest_bucket is not None or work.dest_prefix is not None:
@@ -92,12 +99,13 @@ async def run_page(
 ) -> Page:
     """Process the next `limit` keys, except those written since `before_seq` of `version_seq`."""
     bucket = await check(store, who, work)
-    walk = listing.bounds(work.prefix, after, None)
+    walk = paging.bounds(work.prefix, after, None)
     if walk is None:
         return Page([], None)
     scope = {"bucket": bucket.id, "start": walk.start, "upper": walk.upper, "limit": limit + 1}
     statement = _CURRENT if work.at is None else _DIFFERENCES
     rows = await store.lanes.fetch(LISTING, statement, scope | {"at": work.at})
+    await log_listing(store, who, work.bucket, work.prefix, None)
     items, results = [], []
     for key, seq, newest, *difference in rows[:limit]:
         if before_seq is not None and seq >= before_seq:

@@ -10,8 +10,11 @@ from buckets.configuration.lifecycle import LifecycleConfiguration, VersionReten
 from buckets.values import BucketView
 from core import clock
 from core.errors import InvalidArgument
+from objects.access.listings import authorize_listing
+from objects.access.requester import Requester
 from objects.services.lifecycle.actions import plan
 from objects.services.lifecycle.selection import pages
+from objects.store import Store
 from objstore_django import statements
 
 TIME_LIMIT_S = 10.0
@@ -40,6 +43,11 @@ class Preview:
     bytes: int = 0
     complete: bool = True
     actions: list[ActionPreview] = field(default_factory=list)
+
+
+async def authorized_bucket(store: Store, who: Requester, bucket: str) -> BucketView:
+    """The bucket for `preview`, which blocks for too long to run on one of the store's threads."""
+    return (await authorize_listing(store, who, "PreviewLifecycle", bucket))[1]
 
 
 def preview(

@@ -15,9 +15,9 @@ from uuid import UUID
 
 from django.db import transaction
 
+from objects.engine.paging import bounds
 from objects.maintenance.indexes import BY_AGE, DAY, SINCE, STATE
 from objects.services.lifecycle.actions import Action
-from objects.services.listings.listing import bounds
 from objstore_django import statements
 
 # Rows examined per page, whether due or not.

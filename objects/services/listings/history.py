@@ -11,13 +11,14 @@ from datetime import datetime
 from core.db.pools import LISTING
 from core.errors import InvalidBucketState, NoSuchKey
 from core.names import check_key
-from objects.access.requester import Requester, authorize_listing
+from objects.access.listings import authorize_listing
+from objects.access.requester import Requester
+from objects.engine import paging
 from objects.metadata.found import BucketView
-from objects.services.listings import listing
 from objects.store import Store
 from objects.values import wire
 
-LIST_VERSIONS = "s3:ListBucketVersions"
+LIST_VERSIONS = "ListObjectVersions"
 MAX_EXAMINED_KEYS = 10_000
 MAX_COUNTED_VERSIONS = 1_000_000
 
@@ -67,18 +68,18 @@ async def list_at(
     delimiter: str | None = None,
     after: str = "",
     limit: int = 1000,
-) -> listing.Page:
+) -> paging.Page:
     """The objects that were current at `at`. A page may be short and still have a next one."""
     _, bucket = await authorize_listing(store, who, LIST_VERSIONS, name, prefix, delimiter, limit)
     _require_history(bucket)
-    walk = listing.bounds(prefix, after, delimiter)
+    walk = paging.bounds(prefix, after, delimiter)
     if walk is None or limit <= 0:
-        return listing.Page([], [], False, None)
-    scope = (bucket.id, prefix, listing.holdable(delimiter), walk.start, walk.upper)
+        return paging.Page([], [], False, None)
+    scope = (bucket.id, prefix, paging.holdable(delimiter), walk.start, walk.upper)
     rows = await store.lanes.fetch(LISTING, _LIST, (*scope, at, limit + 1, MAX_EXAMINED_KEYS))
     truncated = len(rows) > limit or (bool(rows) and rows[-1][0] == "stop")
     rows = rows[:limit]
-    return listing.Page(
+    return paging.Page(
         [row[1:] for row in rows if row[0] == "object"],
         [row[1] for row in rows if row[0] == "prefix"],
         truncated,
@@ -114,14 +115,14 @@ async def list_versions(
     delimiter: str | None = None,
     after: tuple[str, str | None] = ("", None),
     limit: int = 1000,
-) -> listing.VersionPage:
+) -> paging.VersionPage:
     """The versions below a prefix or of exactly one key, newest first within each key."""
     if key is not None:
         prefix, delimiter = key, None
     _, bucket = await authorize_listing(store, who, LIST_VERSIONS, name, prefix, delimiter, limit)
-    page = await listing.list_versions(store, bucket, prefix, delimiter, *after, limit)
+    page = await paging.versions_of(store, bucket, prefix, delimiter, *after, limit)
     if key is not None and page.entries and page.entries[-1][0] != key:
-        return listing.VersionPage([row for row in page.entries if row[0] == key], [], False, None)
+        return paging.VersionPage([row for row in page.entries if row[0] == key], [], False, None)
     return page
 
 
@@ -129,7 +130,7 @@ async def statistics(
     store: Store, who: Requester, name: str, *, prefix: str = "", key: str | None = None
 ) -> Statistics:
     """Count the versions below a prefix or of exactly one key."""
-    start, upper = (prefix, listing.after_prefix(prefix)) if key is None else (key, key + "\1")
+    start, upper = (prefix, paging.after_prefix(prefix)) if key is None else (key, key + "\1")
     _, bucket = await authorize_listing(store, who, LIST_VERSIONS, name, start and check_key(start))
     scope = {"bucket": bucket.id, "start": start, "upper": upper, "most": MAX_COUNTED_VERSIONS}
     (row,) = await store.lanes.fetch(LISTING, _STATISTICS, scope)

@@ -16,11 +16,12 @@ from psycopg.errors import QueryCanceled
 
 from core.db.pools import LISTING
 from core.errors import DeadlineExceeded
-from objects.access.authorization import access_request
-from objects.access.evaluator import evaluate
-from objects.access.requester import Requester, authorize_listing
+from objects.access.authorization import allows
+from objects.access.listings import authorize_listing
+from objects.access.parameters import NO_PARAMETERS
+from objects.access.requester import Requester
+from objects.engine import paging
 from objects.metadata.found import Found, VersionView
-from objects.services.listings import listing
 from objects.services.listings.search_query import Filter, Query, filters
 from objects.store import Store
 
@@ -67,9 +68,9 @@ async def search(
 ) -> Page:
     """One page of matches, reflecting every write acknowledged before the call."""
     found, bucket = await authorize_listing(
-        store, who, "s3:ListBucket", name, query.prefix, limit=limit
+        store, who, "ListObjects", name, query.prefix, limit=limit
     )
-    walk = listing.bounds(query.prefix, after, None)
+    walk = paging.bounds(query.prefix, after, None)
     if walk is None:
         return Page([], None)
     conditions, last = list(filters(query)), None
@@ -93,12 +94,11 @@ async def search(
 
 
 def _visible(found: Found, who: Requester, key: str, version: VersionView) -> Match | None:
-    request = access_request(found, who.client, "s3:GetObject", key)
-    request.version = version
-    if not evaluate(request).allowed:
+    candidate = Found(found.question, found.caller, found.bucket, version, {})
+    if not allows(candidate, who, "GetObject", key, NO_PARAMETERS):
         return None
-    request.action = "s3:GetObjectTagging"
-    return Match(key, version, version.tags if evaluate(request).allowed else None)
+    has_tags = allows(candidate, who, "GetObjectTagging", key, NO_PARAMETERS)
+    return Match(key, version, version.tags if has_tags else None)
 
 
 async def _candidates(store: Store, bucket: UUID, conditions: list[Filter]) -> list[str] | None:
@@ -116,7 +116,7 @@ async def _candidates(store: Store, bucket: UUID, conditions: list[Filter]) -> l
     return None
 
 
-async def _scan_end(store: Store, bucket: UUID, walk: listing.Bounds) -> str | None:
+async def _scan_end(store: Store, bucket: UUID, walk: paging.Bounds) -> str | None:
     statement = f"SELECT key FROM {_RANGE} ORDER BY key OFFSET %s LIMIT 1"
     rows = await _fetch(store, statement, (bucket, walk.start, walk.upper, MAX_SCANNED_KEYS - 1))
     return rows[0][0] if rows else None
@@ -125,7 +125,7 @@ async def _scan_end(store: Store, bucket: UUID, walk: listing.Bounds) -> str | N
 async def _matching(
     store: Store,
     bucket: UUID,
-    walk: listing.Bounds,
+    walk: paging.Bounds,
     conditions: list[Filter],
     keys: list[str] | None,
     count: int,

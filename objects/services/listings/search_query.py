@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from psycopg.types.json import Jsonb
 
+from objects.engine.paging import after_prefix
 from objects.maintenance.indexes import FILE_NAME, MEDIA_TYPE, SEARCHABLE
-from objects.services.listings.listing import after_prefix
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -7,28 +7,28 @@ nothing: each call is authorized like the S3 operation that it stands for.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 
 from core.db.pools import MISC
 from core.errors import InvalidArgument, InvalidPart, NoSuchUpload
-from objects.access import authorization
+from core.io.streams import Body
 from objects.access.requester import Requester
-from objects.access.uploads import require_on_parts
+from objects.access.uploads import authorize_upload
 from objects.metadata import queries
-from objects.metadata.found import Found
 from objects.services import presign
 from objects.services.multipart_uploads import multipart
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from objects.values import wire
-from objects.values.draft import UNCONDITIONAL, Draft, Written
+from objects.values.draft import Draft, Written
 
 MAX_PARTS = 10_000
 MAX_URLS = 1000
 DEFAULT_CHUNK_BYTES = 16 << 20
 
 _ID = re.compile(r"([0-9a-f]{32})-([0-9]{1,13})-([1-9][0-9]{0,12})")
+_STATE = "SELECT state, completed FROM upload_by_id(%s) WHERE id IS NOT NULL"
 _TARGET = "SELECT (SELECT name FROM bucket WHERE id = u.bucket_id), u.key FROM upload_by_id(%s) u"
 
 
@@ -104,19 +104,26 @@ async def initiate(
     if not least <= chunk_size <= limits.put_bytes:
         message = f"Chunks of this upload must have {least} to {limits.put_bytes} bytes."
         raise InvalidArgument(message, argument_name="chunk_size")
-    found = await authorization.authorize(
-        store, who.credential, "s3:PutObject", bucket, key, client=who.client, tags=draft.tags
-    )
-    authorization.require_for_draft(found, who.client, key, draft)
-    created = await multipart.create(
-        store, found, key, draft, checksum_algorithm=None, checksum_type=None
-    )
-    upload = Progress(bucket, key, created, total_size, chunk_size)
-    return _with_urls(upload, found, endpoint, expires_s)
+    created = await multipart.create(store, who, bucket, key, draft)
+    upload = Progress(bucket, key, created.upload_id, total_size, chunk_size)
+    return await _with_urls(store, who, upload, endpoint, expires_s)
 
 
 async def progress(store: Store, who: Requester, upload_id: str) -> Progress:
-    upload, _ = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
+    """The parts that have arrived, and those that are missing."""
+    upload = await _locate(store, upload_id)
+    await authorize_upload(store, who, "ListParts", upload.bucket, upload.key, upload.s3_upload_id)
+    row_id = wire.upload_id(upload.s3_upload_id)
+    # Parts first: completing an upload removes them.
+    parts = await queries.parts_after(store.lanes, row_id, 0, MAX_PARTS)
+    state = await store.lanes.fetch_one(MISC, _STATE, (row_id,))
+    if state is None:
+        raise NoSuchUpload()
+    upload.state, completed = state
+    listed = completed or [
+        (part.number, part.etag) for part in parts if part.size == upload.size_of(part.number)
+    ]
+    upload.uploaded = [UploadedPart(number, etag) for number, etag in listed]
     return upload
 
 
@@ -124,81 +131,71 @@ async def resume(
     store: Store, who: Requester, upload_id: str, *, endpoint: str, expires_s: int
 ) -> Progress:
     """The progress, with new URLs for the first `MAX_URLS` missing parts."""
-    upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
-    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
-    return _with_urls(upload, found, endpoint, expires_s)
+    upload = await progress(store, who, upload_id)
+    return await _with_urls(store, who, upload, endpoint, expires_s)
 
 
-async def authorize_part(
-    store: Store, who: Requester, upload_id: str, number: int
-) -> tuple[Progress, Found]:
+async def prepare_part(
+    store: Store, who: Requester, upload_id: str, number: int, draft: Draft
+) -> tuple[Progress, Callable[[Body], Awaitable[Written]]]:
     """For a part that arrives without a presigned URL. The progress lists no parts."""
-    upload, found = await _locate(store, who, upload_id)
-    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
+    upload = await _locate(store, upload_id)
+    store_part = await multipart.prepare_part(
+        store, who, upload.bucket, upload.key, upload.s3_upload_id, number, draft
+    )
     if not 1 <= number <= upload.total_parts:
         raise InvalidArgument(f"This upload has the parts 1 to {upload.total_parts}.")
-    return upload, found
+
+    async def store_whole_part(body: Body) -> Written:
+        if body.length != upload.size_of(number):
+            raise InvalidArgument(f"Part {number} must have {upload.size_of(number)} bytes.")
+        return await store_part(body)
+
+    return upload, store_whole_part
 
 
 async def complete(store: Store, who: Requester, upload_id: str) -> Written:
     """Create the object once every part is there. Safe to repeat."""
-    upload, found = await _load(store, who, upload_id, "s3:ListMultipartUploadParts")
-    await require_on_parts(store, found, who.client, upload.key, upload.s3_upload_id)
+    upload = await progress(store, who, upload_id)
     if missing := upload.missing_parts:
+        named = (upload.bucket, upload.key, upload.s3_upload_id)
+        await authorize_upload(store, who, "CompleteMultipartUpload", *named)
         raise InvalidPart(
             f"Missing {len(missing)} of {upload.total_parts} parts; the first is {missing[0]}."
         )
     return await multipart.complete(
         store,
-        found,
+        who,
+        upload.bucket,
         upload.key,
         upload.s3_upload_id,
         upload.uploaded,
-        conditions=UNCONDITIONAL,
         size=upload.total_size,
     )
 
 
 async def abort(store: Store, who: Requester, upload_id: str) -> None:
-    upload, found = await _load(store, who, upload_id, "s3:AbortMultipartUpload")
-    await multipart.abort(store, found, upload.key, upload.s3_upload_id)
+    upload = await _locate(store, upload_id)
+    await multipart.abort(store, who, upload.bucket, upload.key, upload.s3_upload_id)
 
 
-async def _locate(store: Store, who: Requester, upload_id: str) -> tuple[Progress, Found]:
+async def _locate(store: Store, upload_id: str) -> Progress:
     match = _ID.fullmatch(upload_id)
     if match is None or int(match[2]) > int(match[3]) * MAX_PARTS:
         raise NoSuchUpload()
     row_id = wire.upload_id(match[1])
     bucket, key = await store.lanes.fetch_one(MISC, _TARGET, (row_id,)) or (None, "")
-    found = await authorization.look_up(store, who.credential, bucket)
-    if found.bucket is None:
+    if bucket is None:
         raise NoSuchUpload()
-    return Progress(found.bucket.name, key, match[1], int(match[2]), int(match[3])), found
+    return Progress(bucket, key, match[1], int(match[2]), int(match[3]))
 
 
-async def _load(
-    store: Store, who: Requester, upload_id: str, action: str
-) -> tuple[Progress, Found]:
-    upload, found = await _locate(store, who, upload_id)
-    assert found.bucket is not None
-    key, row_id = upload.key, wire.upload_id(upload.s3_upload_id)
-    await authorization.require_on_upload(
-        store, found, who.client, action, key, upload.s3_upload_id
+async def _with_urls(
+    store: Store, who: Requester, upload: Progress, endpoint: str, expires_s: int
+) -> Progress:
+    found, _ = await authorize_upload(
+        store, who, "UploadPart", upload.bucket, upload.key, upload.s3_upload_id
     )
-    # Parts first: completing an upload removes them.
-    parts = await queries.parts_after(store.lanes, row_id, 0, MAX_PARTS)
-    row = await queries.upload(store.lanes, row_id, found.bucket.id, key)
-    if row is None:
-        raise NoSuchUpload()
-    upload.state = row.state
-    listed = row.completed or [
-        (part.number, part.etag) for part in parts if part.size == upload.size_of(part.number)
-    ]
-    upload.uploaded = [UploadedPart(number, etag) for number, etag in listed]
-    return upload, found
-
-
-def _with_urls(upload: Progress, found: Found, endpoint: str, expires_s: int) -> Progress:
     for number in upload.missing_parts[:MAX_URLS]:
         size = upload.size_of(number)
         query = {"partNumber": str(number), "uploadId": upload.s3_upload_id}

@@ -10,19 +10,34 @@ acknowledged is there until Complete or Abort; of Complete and Abort at once exa
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from typing import Any
 from uuid import UUID
 
-from core import failpoints
+from buckets.values import BucketView
+from core import clock, failpoints
 from core.errors import InvalidRequest, NoSuchUpload, SlowDown
 from core.io.streams import Body
 from core.names import new_id
+from objects.access import authorization
 from objects.access.ownership import owner_of_new, writer_of
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
+from objects.access.uploads import authorize_upload
 from objects.encryption import data_keys
-from objects.encryption.data_keys import DataKey
+from objects.engine import parts as stored_parts
+from objects.engine.parts import STAGED_HEADER, data_key_of, part_draft, part_row, require_open
+from objects.engine.quotas import check_room
+from objects.engine.writing import (
+    commit_taken,
+    lock_of_new,
+    policy_of_new,
+    take_stream,
+    tiering_of_new,
+)
 from objects.metadata import queries
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
@@ -30,19 +45,12 @@ from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
 from objects.services.multipart_uploads import assembly
 from objects.services.multipart_uploads.assembly import ListedPart
-from objects.services.versions.quotas import check_room
-from objects.services.versions.write import (
-    commit_taken,
-    lock_of_new,
-    policy_of_new,
-    take_stream,
-    tiering_of_new,
-)
 from objects.store import Store
 from objects.values import wire
 from objects.values.chunks import stored_size
-from objects.values.draft import Conditions, Draft, Written
-from objects.values.envelope import Envelope
+from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
+from objects.values.envelope import EncryptionRequest, Envelope
+from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
 from objects.values.validation import check_object, check_size
 
@@ -54,25 +62,35 @@ COMPLETING = failpoints.declare(
 COMPLETED = failpoints.declare(
     "complete.committed", point="C16", doc="A Complete is committed, its client has not been told."
 )
-ABORTING = failpoints.declare(
-    "abort.before_commit", point="C16", doc="An Abort was asked for, nothing is committed."
-)
-# Marks an upload that holds the pieces of a large replica or import. No S3 request can set it.
-STAGED_HEADER = "x-objstore-staged"
 _ATTEMPTS = 5
 _MANY = 500  # parts
 
 
+@dataclass(frozen=True, slots=True)
+class Created:
+    """A new upload. `encryption` includes the bucket's default."""
+
+    upload_id: str
+    bucket: BucketView
+    initiated: datetime
+    encryption: EncryptionRequest | None
+
+
 async def create(
     store: Store,
-    found: Found,
+    who: Requester,
+    name: str,
     key: str,
     draft: Draft,
     *,
-    checksum_algorithm: str | None,
-    checksum_type: str | None,
-) -> str:
-    """Begin an upload that holds everything of the object but its bytes; the id clients use."""
+    checksum_algorithm: str | None = None,
+    checksum_type: str | None = None,
+) -> Created:
+    """Begin an upload that holds everything of the object but its bytes."""
+    found = await authorization.authorize(
+        store, who, "CreateMultipartUpload", name, key, Parameters.of_draft(draft)
+    )
+    authorization.require_acl_accepted(found, draft.acl)
     bucket = found.bucket
     assert bucket is not None
     check_object(key, draft)
@@ -106,17 +124,38 @@ async def create(
     outcome = await store.commit(row, found)
     if outcome.outcome != "done":
         raise refusal(outcome, row)
-    return upload_id.hex
+    return Created(upload_id.hex, bucket, outcome.last_modified or clock.now(), wanted)
 
 
 async def upload_part(
-    store: Store, found: Found, key: str, upload_id: str, number: int, body: Body, draft: Draft
+    store: Store,
+    who: Requester,
+    bucket: str,
+    key: str,
+    upload_id: str,
+    number: int,
+    body: Body,
+    draft: Draft,
 ) -> Written:
     """Store one part, in place of any earlier one of its number."""
     check_size(body.length, store.config.limits)
-    upload = await _open_upload(store, found, key, upload_id)
+    return await (await prepare_part(store, who, bucket, key, upload_id, number, draft))(body)
+
+
+async def prepare_part(
+    store: Store, who: Requester, bucket: str, key: str, upload_id: str, number: int, draft: Draft
+) -> Callable[[Body], Awaitable[Written]]:
+    """`upload_part` in two steps, for an API that must buffer the body. Call the result with it."""
+    found, upload = await authorize_upload(store, who, "UploadPart", bucket, key, upload_id)
+    return partial(_store_part, store, found, require_open(upload), number, draft)
+
+
+async def _store_part(
+    store: Store, found: Found, upload: Upload, number: int, draft: Draft, body: Body
+) -> Written:
+    check_size(body.length, store.config.limits)
     assert found.bucket is not None
-    await check_room(store, found.bucket, key, body.length, upload.id, number)
+    await check_room(store, found.bucket, upload.key, body.length, upload.id, number)
     part_id = new_id()
     data_key = await data_key_of(store, upload, draft.customer_key)
     taken = await take_stream(
@@ -145,57 +184,24 @@ async def upload_part(
     )
 
 
-async def data_key_of(store: Store, upload: Upload, customer_key: bytes | None) -> DataKey | None:
-    """The key that the upload's parts are encrypted with."""
-    envelope = upload.envelope
-    if envelope is None:
-        data_keys.check_customer_key(None, customer_key)
-        return None
-    return await data_keys.unwrap(store, envelope, customer_key)
-
-
-def part_row(
-    found: Found,
-    upload: Upload,
-    part_id: UUID,
-    number: int,
-    *,
-    size: int,
-    etag: str,
-    checksum: dict[str, str] | None,
-) -> Row:
-    """The commit row of a part; its extents are to be added."""
-    return Row(
-        "part",
-        found,
-        upload.key,
-        {
-            "id": part_id,
-            "bucket_id": upload.bucket_id,
-            "key": upload.key,
-            "upload_id": upload.id,
-            "number": number,
-            "size": size,
-            "etag": etag,
-            "checksums": {checksum["algorithm"]: checksum["value"]} if checksum else {},
-        },
-    )
-
-
 async def complete(
     store: Store,
-    found: Found,
+    who: Requester,
+    name: str,
     key: str,
     upload_id: str,
     parts: Sequence[ListedPart],
     *,
-    conditions: Conditions,
+    conditions: Conditions = UNCONDITIONAL,
     checksum: tuple[str, str | None] | None = None,
     checksum_type: str | None = None,
     size: int | None = None,
     customer_key: bytes | None = None,
 ) -> Written:
     """Make the listed parts the latest version of the key."""
+    found, _ = await authorize_upload(
+        store, who, "CompleteMultipartUpload", name, key, upload_id, conditions=conditions
+    )
     bucket = found.bucket
     assert bucket is not None
     version_id = new_id()
@@ -205,10 +211,14 @@ async def complete(
         sent = await queries.parts_numbered(
             store.lanes, wire.upload_id(upload_id), [part.number for part in parts]
         )
-        upload = await _upload(store, found, key, upload_id)
+        upload = await queries.upload(store.lanes, wire.upload_id(upload_id), bucket.id, key)
+        if upload is None:
+            raise NoSuchUpload(upload_id=upload_id)
         if STAGED_HEADER in upload.headers:
             raise InvalidRequest("This upload belongs to a replica or import, which completes it.")
-        data_keys.check_customer_key(upload.envelope, customer_key)
+        # As at S3, only the object's checksum is a reason to ask for the customer's key again.
+        if customer_key is not None or upload.checksum_algorithm is not None:
+            data_keys.check_customer_key(upload.envelope, customer_key)
         if upload.state == "completed":
             return await _answer_again(store, upload, parts)
         assemble = partial(
@@ -235,6 +245,9 @@ async def complete(
                 checksums=assembled.checksum,
                 last_modified=outcome.last_modified,
                 encryption=envelope,
+                expiration=expiration(
+                    bucket, key, assembled.size, upload.tags, outcome.last_modified
+                ),
             )
         # `parts`: one was sent anew since it was read. `no_upload`: another Complete or Abort has
         # won.
@@ -324,40 +337,9 @@ async def _answer_again(store: Store, upload: Upload, parts: Sequence[ListedPart
     )
 
 
-async def abort(store: Store, found: Found, key: str, upload_id: str) -> None:
+async def abort(store: Store, who: Requester, bucket: str, key: str, upload_id: str) -> None:
     """Drop an upload and its parts."""
-    upload = await _open_upload(store, found, key, upload_id)
-    body = {"bucket_id": upload.bucket_id, "key": key, "upload_id": upload.id}
-    row = Row("abort", found, key, body)
-    await ABORTING.reach()
-    outcome = await store.commit(row, found)
-    if outcome.outcome != "done":
-        raise refusal(outcome, row)
-
-
-async def _upload(store: Store, found: Found, key: str, upload_id: str) -> Upload:
-    assert found.bucket is not None
-    upload = await queries.upload(store.lanes, wire.upload_id(upload_id), found.bucket.id, key)
-    if upload is None:
-        raise NoSuchUpload(upload_id=upload_id)
-    return upload
-
-
-async def _open_upload(store: Store, found: Found, key: str, upload_id: str) -> Upload:
-    upload = await _upload(store, found, key, upload_id)
-    if upload.state != "open":
-        raise NoSuchUpload(upload_id=upload_id)
-    return upload
-
-
-def part_draft(draft: Draft, upload: Upload) -> Draft:
-    """What a part is hashed with: the upload's algorithm, which the client must not contradict."""
-    declared = upload.checksum_algorithm
-    if draft.checksum is None:
-        return replace(draft, algorithm=declared)
-    if declared is not None and draft.checksum.algorithm != declared:
-        raise InvalidRequest(
-            f"Checksum Type mismatch occurred, expected checksum Type: {declared.lower()},"
-            f" actual checksum Type: {draft.checksum.algorithm.lower()}"
-        )
-    return draft
+    found, upload = await authorize_upload(
+        store, who, "AbortMultipartUpload", bucket, key, upload_id
+    )
+    await stored_parts.abort(store, found, key, require_open(upload).upload_id)

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from core.db.pools import LISTING
-from core.errors import NoSuchUpload
+from objects.access.listings import authorize_listing
+from objects.access.requester import Requester
+from objects.access.uploads import authorize_upload
+from objects.engine import owners
+from objects.engine.paging import bounds, holdable, within_key
+from objects.engine.parts import require_open
 from objects.metadata import queries
-from objects.metadata.found import BucketView, Found
+from objects.metadata.found import BucketView
 from objects.metadata.queries import Part, Upload
-from objects.services.listings.listing import bounds, holdable, within_key
 from objects.store import Store
 from objects.values import wire
 
@@ -21,7 +25,9 @@ _UPLOADS = "SELECT * FROM list_uploads(%s, %s, %s, %s, %s, %s, %s)"
 class Parts:
     """A page of an upload's parts."""
 
+    bucket: BucketView
     upload: Upload
+    parties: tuple[owners.Owner, owners.Owner]  # its initiator and its owner
     parts: list[Part]
     truncated: bool
 
@@ -47,31 +53,37 @@ class Uploads:
     prefixes: list[str]
     truncated: bool
     next: tuple[str, str | None] | None
+    # The initiator and the owner of each upload, by its id.
+    parties: dict[str, tuple[owners.Owner, owners.Owner]] = field(default_factory=dict)
 
 
 async def list_parts(
-    store: Store, found: Found, key: str, upload_id: str, *, after: int, limit: int
+    store: Store, who: Requester, bucket: str, key: str, upload_id: str, *, after: int, limit: int
 ) -> Parts:
     """Parts with numbers above `after`, ascending."""
+    found, upload = await authorize_upload(store, who, "ListParts", bucket, key, upload_id)
     assert found.bucket is not None
-    upload = await queries.upload(store.lanes, wire.upload_id(upload_id), found.bucket.id, key)
-    if upload is None or upload.state != "open":
-        raise NoSuchUpload(upload_id=upload_id)
+    require_open(upload)
     parts = await queries.parts_after(store.lanes, upload.id, min(after, 10_000), limit + 1)
-    return Parts(upload, parts[:limit], truncated=limit > 0 and len(parts) > limit)
+    [parties] = (await owners.of_uploads(store, found.bucket, [upload.upload_id])).values()
+    is_truncated = limit > 0 and len(parts) > limit
+    return Parts(found.bucket, upload, parties, parts[:limit], is_truncated)
 
 
 async def list_uploads(
     store: Store,
-    bucket: BucketView,
+    who: Requester,
+    name: str,
     *,
-    prefix: str,
+    prefix: str | None,
     delimiter: str | None,
     key_marker: str,
     upload_id_marker: str | None,
     limit: int,
 ) -> Uploads:
     """Open uploads by key, then by time; those of `key_marker` only after `upload_id_marker`."""
+    _, bucket = await authorize_listing(store, who, "ListMultipartUploads", name, prefix, delimiter)
+    prefix, delimiter = prefix or "", delimiter or None
     walk = bounds(prefix, key_marker, delimiter)
     if limit <= 0 or walk is None:
         return Uploads([], [], False, None)
@@ -88,9 +100,11 @@ async def list_uploads(
     if truncated:
         last = rows[-1]
         going_on = (last[0], None if last[1] is None else last[1].hex)
+    listed = [OpenUpload(row[0], row[1].hex, *row[2:]) for row in rows if row[1] is not None]
     return Uploads(
-        [OpenUpload(row[0], row[1].hex, *row[2:]) for row in rows if row[1] is not None],
+        listed,
         [row[0] for row in rows if row[1] is None],
         truncated,
         going_on,
+        await owners.of_uploads(store, bucket, [one.upload_id for one in listed]),
     )

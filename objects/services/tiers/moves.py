@@ -17,12 +17,12 @@ from buckets.values import BucketView
 from core import clock
 from core.errors import PreconditionFailed
 from jobs.catalogue import REENCODE, RESTORE, TRANSITION, Family
+from objects.engine.writing import commit_taken
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.models import RemoteCopy, Transfer
-from objects.services.versions.write import commit_taken
 from objects.store import Store
 from objects.tiers import copies, remote, transfers
 from objects.tiers.registered import checked_tier

@@ -10,6 +10,9 @@ from core.errors import (
     RestoreAlreadyInProgress,
     SlowDown,
 )
+from objects.access.absence import Existing, authorize_existing
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.services.tiers import moves
 from objects.store import Store
@@ -21,8 +24,16 @@ _ARCHIVE_CLASSES = ("GLACIER", "DEEP_ARCHIVE")
 _ATTEMPTS = 5
 
 
-async def request(store: Store, found: Found, days: int | None) -> bool:
+async def request(
+    store: Store, who: Requester, bucket: str, key: str, version_id: str | None, days: int | None
+) -> tuple[Existing, bool]:
     """Restore for `days`, or permanently to STANDARD. False if only the expiry date changed."""
+    parameters = Parameters(version_id=version_id)
+    selected = await authorize_existing(store, who, "RestoreObject", bucket, key, parameters)
+    return selected, await _restore(store, selected.found, days)
+
+
+async def _restore(store: Store, found: Found, days: int | None) -> bool:
     if days is not None and not 1 <= days <= MAX_DAYS:
         raise InvalidArgument(f"The days of a restore must be between 1 and {MAX_DAYS}.")
     for _ in range(_ATTEMPTS):

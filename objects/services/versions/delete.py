@@ -7,11 +7,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from core import failpoints
-from core.errors import InternalError, StoreError
-from core.names import new_id
+from core.errors import InternalError, NoSuchBucket, StoreError
+from core.names import check_key, new_id
+from objects.access import authorization
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
+from objects.services.access_logs import recording
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import UNCONDITIONAL, Conditions
@@ -43,17 +47,84 @@ class Deleted:
 
 async def delete(
     store: Store,
-    found: Found,
+    who: Requester,
+    bucket: str,
     key: str,
-    version_id: str | None,
-    conditions: Conditions,
+    version_id: str | None = None,
+    conditions: Conditions = UNCONDITIONAL,
     *,
     bypass_governance: bool = False,
 ) -> Deleted:
     """Delete; what is not there is deleted as well."""
+    parameters = _parameters(version_id, conditions, bypass_governance)
+    found = await authorization.authorize(store, who, "DeleteObject", bucket, key, parameters)
+    return await _commit(store, found, key, parameters)
+
+
+async def delete_many(
+    store: Store, who: Requester, bucket: str, entries: Sequence[Entry]
+) -> list[Deleted | StoreError]:
+    """Authorize and delete each entry by itself; one outcome per entry, in order."""
+    found = await authorization.find(store, who, bucket)
+    if found.bucket is None:
+        raise NoSuchBucket(bucket_name=bucket)
+    checked = [_authorized(found, who, entry) for entry in entries]
+    if any(isinstance(one, Parameters) for one in checked):
+        await authorization.count_against_bucket(store, who, found)
+
+    async def run(entry: Entry, parameters: Parameters | StoreError) -> Deleted | StoreError:
+        if isinstance(parameters, StoreError):
+            return parameters
+        try:
+            return await _commit(store, found, entry.key, parameters)
+        except StoreError as error:
+            return error
+        except Exception as cause:
+            failure = InternalError()
+            failure.__cause__ = cause
+            return failure
+
+    outcomes: list[Deleted | StoreError] = []
+    for first in range(0, len(entries), _AT_ONCE):
+        chunk = slice(first, first + _AT_ONCE)
+        outcomes += await asyncio.gather(*map(run, entries[chunk], checked[chunk]))
+    for entry, outcome in zip(entries, outcomes, strict=True):
+        recording.add_step(
+            store,
+            who,
+            found,
+            "BATCH.DELETE.OBJECT",
+            entry.key,
+            version_id=entry.version_id,
+            error=outcome if isinstance(outcome, StoreError) else None,
+            status=204,
+        )
+    return outcomes
+
+
+def _parameters(version_id: str | None, conditions: Conditions, bypass: bool) -> Parameters:
+    """A delete that names no version leaves locked data in place, so it bypasses nothing."""
+    return Parameters(
+        version_id=version_id,
+        conditions=conditions,
+        bypass_governance=bypass and version_id is not None,
+    )
+
+
+def _authorized(found: Found, who: Requester, entry: Entry) -> Parameters | StoreError:
+    parameters = _parameters(entry.version_id, entry.conditions, entry.bypass_governance)
+    try:
+        authorization.require_operation(found, who, "DeleteObjects", entry.key, parameters)
+        check_key(entry.key)
+    except StoreError as error:
+        return error
+    return parameters
+
+
+async def _commit(store: Store, found: Found, key: str, parameters: Parameters) -> Deleted:
     bucket = found.bucket
     assert bucket is not None
-    judged = conditions.as_json()
+    judged, version_id = parameters.conditions.as_json(), parameters.version_id
     marker = new_id()
     if version_id is None:
         body = {"id": marker, "bucket_id": bucket.id, "key": key}
@@ -64,7 +135,7 @@ async def delete(
             "bucket_id": bucket.id,
             "key": key,
             "version_id": None if version == wire.NULL_ID else version,
-            "bypass": bypass_governance,
+            "bypass": parameters.bypass_governance and bucket.object_lock,
         }
         row = Row("delete_version", found, key, body, conditions=judged)
     outcome = await store.commit(row, found)
@@ -76,36 +147,3 @@ async def delete(
     if not outcome.is_marker or outcome.version_id != marker:
         return Deleted(version_id=None, is_marker=False)
     return Deleted(version_id=wire.shown(marker, is_null=outcome.is_null), is_marker=True)
-
-
-async def delete_many(
-    store: Store, found: Found, entries: Sequence[Entry]
-) -> list[Deleted | StoreError]:
-    """Delete each entry by itself; one outcome per entry, in order."""
-    outcomes: list[Deleted | StoreError] = []
-    for first in range(0, len(entries), _AT_ONCE):
-        chunk = entries[first : first + _AT_ONCE]
-        results = await asyncio.gather(
-            *(
-                delete(
-                    store,
-                    found,
-                    entry.key,
-                    entry.version_id,
-                    entry.conditions,
-                    bypass_governance=entry.bypass_governance,
-                )
-                for entry in chunk
-            ),
-            return_exceptions=True,
-        )
-        for result in results:
-            if isinstance(result, Deleted | StoreError):
-                outcomes.append(result)
-            elif isinstance(result, Exception):
-                error = InternalError()
-                error.__cause__ = result
-                outcomes.append(error)
-            else:
-                raise result
-    return outcomes

@@ -1,189 +1,146 @@
-"""GET: the bytes of a version, or a range of them.
-
-Here: cutting a range over extents, one fresh look-up when bytes have moved. Not here: finding the
-version (the door has looked it up), shards and decoding (storage_nodes).
-"""
+"""GetObject, HeadObject and GetObjectAttributes: a version's description and its bytes."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from buckets.configuration.replication import REPLICA
-from core.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
-from core.io.streams import SMALL
+from buckets.values import BucketView
+from core.errors import AccessDenied, NoSuchKey
 from core.ranges import ByteRange
+from objects.access import authorization
+from objects.access.absence import Existing, authorize_existing, existing
+from objects.access.parameters import NO_PARAMETERS, Parameters
+from objects.access.requester import Requester
 from objects.encryption import data_keys
-from objects.encryption.stream import DecryptingStream
+from objects.engine import reading
+from objects.engine.reading import Reading as Reading
 from objects.metadata.found import Found, VersionView
-from objects.segments import Located, Stream
+from objects.services.versions import durability
 from objects.store import Store
-from objects.tiers.stream import VersionStream
-from objects.values.chunks import Decryptor
-from objects.values.envelope import Envelope
+from objects.values import encryption_headers as sse
+from objects.values.conditions import told_date
+from objects.values.envelope import SSE_C
+from objects.values.expiration import HEADER as EXPIRATION
+from objects.values.expiration import expiration
+from objects.values.lock_state import Lock
 
-# Up to this many bytes are read in one piece, without a stream.
-WHOLE = 1 << 20
 
+class Readable:
+    """A version that the requester may read."""
 
-class Reading:
-    """Bytes on their way out: all of them in `whole`, or piece by piece.
-
-    The first piece of a stream is there already: bytes that cannot be read at all are an error
-    before an answer has begun.
-    """
-
-    __slots__ = ("_first", "_stream", "start", "stop", "version", "whole")
+    __slots__ = ("_customer_key", "_found", "_parameters", "_who", "bucket", "key", "version")
 
     def __init__(
         self,
-        version: VersionView,
-        start: int,
-        stop: int,
-        whole: bytes | None,
-        stream: Stream | None = None,
-        first: bytes | bytearray | memoryview | None = None,
+        who: Requester,
+        key: str,
+        selected: Existing,
+        parameters: Parameters,
+        customer_key: bytes | None,
     ) -> None:
-        self.version = version
-        self.start = start
-        self.stop = stop
-        self.whole = whole
-        self._stream = stream
-        self._first = first
+        self._found: Found
+        self.bucket: BucketView
+        self.version: VersionView
+        self._found, self.bucket, self.version = selected
+        self.key = key
+        self._who, self._parameters, self._customer_key = who, parameters, customer_key
 
-    async def next(self) -> bytes | bytearray | memoryview:
-        """The next piece; `b""` at the end. Whole readings give themselves once."""
-        if self._stream is None:
-            whole, self.whole = self.whole, b""
-            return whole or b""
-        first, self._first = self._first, None
-        return await self._stream.next() if first is None else first
+    def headers(self) -> dict[str, str]:
+        """S3's headers for the whole version, without those that need a right the caller lacks."""
+        bucket, version = self.bucket, self.version
+        is_on_drives = version.tiering.is_local or version.locations
+        headers = {
+            "accept-ranges": "bytes",
+            "last-modified": told_date(version.last_modified),
+            "etag": f'"{version.etag}"',
+            "content-type": "binary/octet-stream",
+            **version.headers,
+            "x-objstore-durability": durability.of(self._found) if is_on_drives else "remote",
+        }
+        for name, value in version.metadata.items():
+            headers["x-amz-meta-" + name] = value
+        if bucket.versioning:
+            headers["x-amz-version-id"] = version.wire_id
+        if version.tags and self.may_read_tags():
+            headers["x-amz-tagging-count"] = str(len(version.tags))
+        if version.storage_class != "STANDARD":
+            headers["x-amz-storage-class"] = version.storage_class
+        if bucket.documents and version.is_latest:
+            written = version.last_modified
+            if expires := expiration(bucket, self.key, version.size, version.tags, written):
+                headers[EXPIRATION] = expires
+        if version.extra:
+            headers |= self._state_headers()
+        return headers
 
-    async def close(self) -> None:
-        self._first = None
-        if self._stream is not None:
-            await self._stream.close()
+    def may_read_tags(self) -> bool:
+        return self._allows("GetObjectTagging")
+
+    def require_restored(self) -> None:
+        """`InvalidObjectState` if the version is archived."""
+        reading.require_readable(self._found)
+
+    async def require_key(self, store: Store) -> None:
+        """Raise unless the version could be decrypted now. For those who serve it from a cache."""
+        if self.version.encryption is not None:
+            await data_keys.unwrap(store, self.version.encryption, self._customer_key)
+
+    async def open(self, store: Store, part: ByteRange | None = None) -> Reading:
+        """Begin to read a range, or all of it."""
+        version = reading.require_readable(self._found)
+        return await reading.open_version(store, version, part, self._customer_key)
+
+    def _state_headers(self) -> dict[str, str]:
+        version = self.version
+        headers = sse.describe(version.encryption, self._customer_key)
+        if status := version.replication:
+            headers["x-amz-replication-status"] = status
+        if version.storage_class != "STANDARD" and (restore := version.tiering.restore_header):
+            headers["x-amz-restore"] = restore
+        mode, until, hold = version.lock
+        if mode is not None and self._allows("GetObjectRetention"):
+            headers |= Lock(mode, until).headers()
+        if hold is not None and self._allows("GetObjectLegalHold"):
+            headers |= Lock(hold=hold).headers()
+        return headers
+
+    def _allows(self, operation: str) -> bool:
+        return authorization.allows(self._found, self._who, operation, self.key, self._parameters)
 
 
-async def open(
-    store: Store, found: Found, part: ByteRange | None, customer_key: bytes | None = None
-) -> Reading:
-    """Begin to read what was found; None reads all of it."""
-    return await open_version(store, require_readable(found), part, customer_key)
-
-
-def require_readable(found: Found) -> VersionView:
-    """The version; `InvalidObjectState` if clients must restore it first."""
-    version = found.version
-    assert version is not None
-    state, name = version.tiering, version.storage_class
-    if (state.copy or state.target == name) and state.restored_until is None:
-        assert found.bucket is not None
-        tier = found.bucket.storage_class(name)
-        if tier.is_remote and not tier.read_through:
-            raise InvalidObjectState(
-                "The object is archived; restore it first.", storage_class=name
-            )
-    return version
-
-
-async def open_version(
+async def find(
     store: Store,
-    version: VersionView,
-    part: ByteRange | None = None,
+    who: Requester,
+    bucket: str,
+    key: str,
+    version_id: str | None = None,
     customer_key: bytes | None = None,
-) -> Reading:
-    """Read any version from wherever it is, even if it is archived or moves meanwhile."""
-    envelope = version.encryption
-    if envelope is not None:
-        return await _open_encrypted(store, version, envelope, part, customer_key)
-    data_keys.check_customer_key(None, customer_key)
-    return await open_stored(store, version, part)
+    *,
+    operation: str = "GetObject",
+) -> Readable:
+    """The named version, or else the current one. One with SSE-C needs its `customer_key`.
 
-
-async def _open_encrypted(
-    store: Store,
-    version: VersionView,
-    envelope: Envelope,
-    part: ByteRange | None,
-    customer_key: bytes | None,
-) -> Reading:
-    secret = (await data_keys.unwrap(store, envelope, customer_key)).secret
-    start, stop = (0, version.size) if part is None else (part.start, part.stop)
-    if start == stop:
-        return Reading(version, start, stop, b"")
-    streams = [(0, version.size)]
-    if envelope.multipart:
-        streams = [(number, size) for number, size, _ in version.parts or ()]
-    decryptor = Decryptor(secret, streams, start, stop)
-    chunks = ByteRange(decryptor.stored_start, decryptor.stored_stop)
-    stored = await open_stored(store, version, None if part is None else chunks)
-    if stored.whole is not None:
-        whole = bytes(decryptor.feed(stored.whole))
-        if decryptor.left:
-            raise DecryptionFailed()
-        return Reading(version, start, stop, whole)
-    stream = DecryptingStream(stored, decryptor)
-    try:
-        return Reading(version, start, stop, None, stream, await stream.next())
-    except BaseException:
-        await stream.close()
-        raise
-
-
-async def open_stored(store: Store, version: VersionView, part: ByteRange | None = None) -> Reading:
-    """Read the bytes as they are stored. The cache therefore holds only ciphertext of an
-    encrypted object.
+    `operation` may also be HeadObject or GetObjectAttributes.
     """
-    start, stop = (0, version.stored_size) if part is None else (part.start, part.stop)
-    # A replica's sender chose its id, which may be that of another tenant's deleted version.
-    is_cached = 0 < version.size <= SMALL and version.replication != REPLICA
-    recent = store.recent.body(version.id) if is_cached else None
-    if recent is not None:
-        return Reading(version, start, stop, recent if part is None else recent[start:stop])
-    if stop - start > WHOLE:
-        stream = VersionStream(store, version, start, stop, version.locations)
-        try:
-            return Reading(version, start, stop, None, stream, await stream.next())
-        except BaseException:
-            await stream.close()
-            raise
-    whole = await read_whole(store, version, start, stop)
-    if part is None and is_cached:
-        store.recent.keep(version.id, whole)
-    return Reading(version, start, stop, whole)
+    assert operation in ("GetObject", "HeadObject", "GetObjectAttributes")
+    parameters = NO_PARAMETERS if version_id is None else Parameters(version_id=version_id)
+    found = await authorization.authorize(store, who, operation, bucket, key, parameters)
+    selected = existing(found, who, operation, version_id)
+    data_keys.check_customer_key(selected.version.encryption, customer_key)
+    return Readable(who, key, selected, parameters, customer_key)
 
 
-async def read_whole(store: Store, version: VersionView, start: int, stop: int) -> bytes:
-    """A short range in one piece; looks again once when its segments were rewritten meanwhile."""
-    if start == stop:
-        return b""
-    if version.locations:
-        try:
-            return await read_located(store, version.locations, start, stop)
-        except NotEnoughShards:
-            if fresh := await store.lookups.locations(version):
-                return await read_located(store, fresh, start, stop)
-    stream, whole = VersionStream(store, version, start, stop, ()), bytearray()
-    try:
-        while piece := await stream.next():
-            whole += piece
-    finally:
-        await stream.close()
-    return bytes(whole)
+async def locate(
+    store: Store, who: Requester, bucket: str, key: str, version_id: str | None = None
+) -> VersionView:
+    """A version that the requester may read, for reports that need no SSE-C key."""
+    parameters = Parameters(version_id=version_id)
+    return (await authorize_existing(store, who, "GetObject", bucket, key, parameters)).version
 
 
-async def read_located(store: Store, locations: Sequence[Located], start: int, stop: int) -> bytes:
-    """The bytes [start, stop) of extents that follow one another."""
-    if len(locations) == 1:
-        return await store.segments.read(locations[0], start, stop)
-    pieces = []
-    base = 0
-    for located in locations:
-        end = base + located.length
-        if end > start:
-            if base >= stop:
-                break
-            first, last = max(start, base), min(stop, end)
-            pieces.append(await store.segments.read(located, first - base, last - base))
-        base = end
-    return b"".join(pieces)
+async def find_page(store: Store, who: Requester, bucket: str, key: str) -> Readable:
+    """A key's current version for a website, whose visitors cannot send an SSE-C key."""
+    found = await authorization.authorize(store, who, "GetObject", bucket, key)
+    if found.version is None or found.version.is_marker:
+        raise NoSuchKey()
+    if found.version.encryption is not None and found.version.encryption.mode == SSE_C:
+        raise AccessDenied()
+    return Readable(who, key, existing(found, who, "GetObject", None), NO_PARAMETERS, None)

@@ -1,65 +1,45 @@
-"""The tags and the ACL of a version: replaced as a whole, without a new version."""
+"""The tags of a version. They are replaced as a whole; its ETag and time stay."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from buckets.configuration.acl import Acl
-from core.errors import NoSuchKey, NoSuchVersion
-from objects.access.authorization import require_acl_accepted
-from objects.metadata.commits import Row
-from objects.metadata.found import Found
-from objects.metadata.outcomes import refusal
+from objects.access.absence import Existing, authorize_existing
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
+from objects.engine.amending import amend
 from objects.store import Store
 from objects.values.validation import object_tags
 
 
-async def put(store: Store, found: Found, key: str, tags: Mapping[str, str]) -> None:
-    """Give the version that was looked up these tags; ETag and Last-Modified stay."""
-    await amend(store, found, key, {"tags": object_tags(tags.items())})
+async def get(
+    store: Store, who: Requester, bucket: str, key: str, version_id: str | None = None
+) -> Existing:
+    """The version, whose `tags` may be shown."""
+    parameters = Parameters(version_id=version_id)
+    return await authorize_existing(store, who, "GetObjectTagging", bucket, key, parameters)
 
 
-async def put_acl(store: Store, found: Found, key: str, acl: Acl) -> None:
-    """Replace the ACL of the version that was looked up."""
-    require_acl_accepted(found, acl)
-    await amend(store, found, key, {"acl": acl.dumps()})
-
-
-async def amend(
+async def put(
     store: Store,
-    found: Found,
+    who: Requester,
+    bucket: str,
     key: str,
-    changed: Mapping[str, object],
-    *,
-    bypass_governance: bool = False,
-) -> None:
-    """Set columns that may change: tags, acl, the lock, replication, encryption.
+    version_id: str | None,
+    tags: Mapping[str, str],
+) -> Existing:
+    """Returns the version as it was."""
+    parameters = Parameters(version_id=version_id, tags=tags)
+    selected = await authorize_existing(store, who, "PutObjectTagging", bucket, key, parameters)
+    await amend(store, selected.found, key, {"tags": object_tags(tags.items())})
+    return selected
 
-    They become those of the version that was looked up, also when it is not the current one any
-    more: the change came first, then.
-    """
-    bucket, version = found.bucket, found.version
-    assert bucket is not None
-    assert version is not None
-    named = None if version.is_null else version.id
-    row = Row(
-        "amend",
-        found,
-        key,
-        {
-            "bucket_id": bucket.id,
-            "key": key,
-            "version_id": named,
-            "expected_id": version.id,
-            "set": changed,
-            "bypass": bypass_governance,
-        },
-    )
-    outcome = await store.commit(row, found)
-    if outcome.outcome == "done":
-        return
-    if outcome.outcome in ("absent", "marker") and found.question.version is None:
-        raise NoSuchKey(key=key)
-    if outcome.outcome == "absent":
-        raise NoSuchVersion(key=key, version_id=version.wire_id)
-    raise refusal(outcome, row)
+
+async def delete(
+    store: Store, who: Requester, bucket: str, key: str, version_id: str | None = None
+) -> Existing:
+    """Returns the version as it was."""
+    parameters = Parameters(version_id=version_id)
+    selected = await authorize_existing(store, who, "DeleteObjectTagging", bucket, key, parameters)
+    await amend(store, selected.found, key, {"tags": {}})
+    return selected

@@ -1,165 +1,36 @@
-"""PUT: store a body as the latest version of a key."""
+"""PutObject: store a body as the latest version of a key."""
 
 from __future__ import annotations
 
-from typing import Any
-from uuid import UUID
+from collections.abc import Awaitable, Callable
+from functools import partial
 
-from buckets.values import BucketView
-from core import failpoints
-from core.errors import InvalidRequest, InvalidStorageClass, SlowDown, StaleRevision
-from core.io.streams import Body, Whole
-from core.names import new_id
-from objects.access.ownership import owner_of_new, writer_of
-from objects.encryption import data_keys
-from objects.encryption.data_keys import DataKey
-from objects.ingest.intake import Taken
-from objects.metadata.commits import Outcome, Row
-from objects.metadata.found import Found
-from objects.metadata.outcomes import refusal
-from objects.services.versions.quotas import check_room
+from core.io.streams import Body
+from objects.access import authorization
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
+from objects.engine import writing
 from objects.store import Store
-from objects.values import wire
-from objects.values.chunks import Encryptor, stored_size
 from objects.values.draft import Draft, Written
-from objects.values.envelope import Envelope
-from objects.values.lock_state import UNLOCKED
-from objects.values.tier_state import Tiering
-from objects.values.validation import check_object, check_size
-
-COMMITTED = failpoints.declare(
-    "put.committed", point="C8", doc="A version is committed, its client has not been told."
-)
-_ATTEMPTS = 5
+from objects.values.validation import check_object
 
 
-async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) -> Written:
-    """Make `body` the latest version of `key`; durable and visible when this returns."""
-    bucket = found.bucket
-    assert bucket is not None
+async def put(
+    store: Store, who: Requester, bucket: str, key: str, body: Body, draft: Draft
+) -> Written:
+    """The version is durable and visible when this returns."""
+    parameters = Parameters.of_draft(draft)
+    found = await authorization.authorize(store, who, "PutObject", bucket, key, parameters)
+    authorization.require_acl_accepted(found, draft.acl)
+    return await writing.put(store, found, key, body, draft)
+
+
+async def prepare(
+    store: Store, who: Requester, bucket: str, key: str, draft: Draft, *, is_form: bool = False
+) -> Callable[[Body], Awaitable[Written]]:
+    """`put` in two steps, for an API that must buffer the body. Call the result with it."""
+    operation, parameters = "PostObject" if is_form else "PutObject", Parameters.of_draft(draft)
+    found = await authorization.authorize(store, who, operation, bucket, key, parameters)
+    authorization.require_acl_accepted(found, draft.acl)
     check_object(key, draft)
-    check_size(body.length, store.config.limits)
-    version_id = new_id()
-    made = described(version_id, found, key, draft)
-    await check_room(store, bucket, key, body.length)
-    taken, envelope = await take_version(store, bucket, made, body, draft)
-    row = Row("put", found, key, made, conditions=draft.conditions.as_json())
-    outcome = await commit_taken(store, found, row, taken)
-    COMMITTED.hit()
-    if type(body) is Whole and envelope is None:
-        store.recent.keep(version_id, body.content)
-    return Written(
-        version_id=wire.shown(version_id, is_null=outcome.is_null),
-        etag=taken.etag,
-        checksums=taken.checksum,
-        last_modified=outcome.last_modified,
-        encryption=envelope,
-    )
-
-
-async def take_version(
-    store: Store, bucket: BucketView, made: dict[str, Any], body: Body, draft: Draft
-) -> tuple[Taken, Envelope | None]:
-    """Store a whole version's bytes, encrypted if they must be, and add their columns to `made`."""
-    wanted = data_keys.choose(store, bucket, draft.encryption)
-    data_key = None if wanted is None else await data_keys.create(store, bucket, wanted)
-    taken = await take_stream(
-        store, body, draft, data_key, policy=made["storage_policy"], ack=bucket.ack, name=made["id"]
-    )
-    made["size"], made["etag"], made["checksums"] = taken.size, taken.etag, taken.checksum
-    if data_key is None:
-        return taken, None
-    try:
-        envelope = await data_keys.rewrap(store, data_key.envelope)
-    except BaseException:
-        taken.close()
-        raise
-    envelope = envelope._replace(stored_size=stored_size(taken.size))
-    made["encryption"] = envelope.to_json()
-    return taken, envelope
-
-
-async def take_stream(
-    store: Store,
-    body: Body,
-    draft: Draft,
-    data_key: DataKey | None,
-    *,
-    policy: str,
-    ack: str,
-    name: UUID,
-    part_number: int = 0,
-) -> Taken:
-    """Store the body of one PUT or part."""
-    if data_key is None:
-        return await store.intake.take(body, draft, policy=policy, ack=ack, name=name)
-    encryptor = Encryptor(data_key.secret, part_number, body.length or 0)
-    taken = await store.intake.take(
-        body, draft, policy=policy, ack=ack, name=name, encryptor=encryptor
-    )
-    taken.etag = data_key.etag(taken.etag)
-    if data_key.envelope.has_opaque_etag and draft.checksum is None and draft.algorithm is None:
-        taken.checksum = None  # it would reveal short contents
-    return taken
-
-
-def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[str, Any]:
-    """The columns of a new version that do not come from its bytes."""
-    bucket = found.bucket
-    assert bucket is not None
-    return {
-        "id": version_id,
-        "bucket_id": bucket.id,
-        "key": key,
-        "headers": draft.headers,
-        "metadata": draft.metadata,
-        "tags": draft.tags,
-        "storage_class": draft.storage_class,
-        "storage_policy": policy_of_new(found, draft.storage_class),
-        **tiering_of_new(bucket, draft.storage_class),
-        "acl": draft.acl,
-        "owner_id": owner_of_new(bucket, writer_of(found), draft.acl),
-        **lock_of_new(bucket, draft),
-    }
-
-
-def lock_of_new(bucket: BucketView, draft: Draft) -> dict[str, Any]:
-    """The lock that was asked for. `Row.decide` adds the default retention."""
-    if draft.lock != UNLOCKED and not bucket.object_lock:
-        raise InvalidRequest("Bucket is missing Object Lock Configuration")
-    return draft.lock.columns()
-
-
-def policy_of_new(found: Found, storage_class: str) -> str:
-    """The storage policy of a new object; `InvalidStorageClass` if there is no such class."""
-    assert found.bucket is not None
-    if storage_class in found.bucket.storage_classes:
-        return found.bucket.policy_for(storage_class)
-    if found.is_remembered:  # it may have been registered since
-        raise StaleRevision()
-    raise InvalidStorageClass(storage_class_requested=storage_class)
-
-
-def tiering_of_new(bucket: BucketView, storage_class: str) -> dict[str, Any]:
-    """An object of a remote class is written to the drives, and queued for its tier."""
-    if bucket.storage_class(storage_class).is_remote:
-        return {"tiering": Tiering(target=storage_class).to_json()}
-    return {}
-
-
-async def commit_taken(store: Store, found: Found, row: Row, taken: Taken) -> Outcome:
-    """Commit a row that names the body taken in; append that again while its segment gets
-    closed."""
-    try:
-        for _ in range(_ATTEMPTS):
-            row.body["extents"] = taken.extents
-            row.fresh = taken.stored
-            outcome = await store.commit(row, found)
-            if outcome.outcome == "done":
-                return outcome
-            if outcome.outcome != "closed" or not taken.may_append_again:
-                raise refusal(outcome, row)
-            await taken.append_again()
-        raise SlowDown()
-    finally:
-        taken.close()
+    return partial(writing.put, store, found, key, draft=draft)

@@ -100,8 +100,8 @@ def test_two_subresources_conflict() -> None:
         match("GET", "object", {"acl": "", "tagging": ""}, {})
 
 
-def test_a_version_has_an_action_of_its_own() -> None:
-    assert match("GET", "object", {"versionId": "a"}, {}).action == "s3:GetObjectVersion"
+def test_a_version_has_a_row_of_its_own() -> None:
+    assert match("GET", "object", {"versionId": "a"}, {}).query == ("versionId",)
 
 
 def test_a_copy_is_told_from_a_put_by_its_header() -> None:

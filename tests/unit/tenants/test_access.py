@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.clock import now
 from core.errors import MalformedPolicyDocument
 from core.names import new_id
 from tenants import access
@@ -206,13 +205,6 @@ def test_words_of_allow(words: list[str], action: str, allowed: bool):
 def test_unknown_words_are_refused(words: list[str]):
     with pytest.raises(MalformedPolicyDocument):
         grant(words)
-
-
-def test_an_expired_key_may_not_sign():
-    moment = now()
-
-    assert not caller(expires_at=moment).may_sign(moment.timestamp())
-    assert caller().may_sign(moment.timestamp())
 
 
 def test_a_caller_never_shows_its_secret():

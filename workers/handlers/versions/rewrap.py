@@ -24,8 +24,8 @@ from kms.models import KmsKey
 from kms.providers.base import LOCAL, PROVIDERS
 from objects import blocking
 from objects.encryption import data_keys
+from objects.engine.amending import amend
 from objects.metadata.found import Question
-from objects.services.versions import tagging
 from objects.store import Store
 from objects.values import wire
 from objstore_django import statements
@@ -113,4 +113,4 @@ async def _rewrap_one(store: Store, row: Any, key_version: int) -> None:
     if (envelope := found.version.encryption) is not None:
         rewrapped = await data_keys.rewrap(store, envelope, key_version)
         if rewrapped != envelope:
-            await tagging.amend(store, found, key, {"encryption": rewrapped.to_json()})
+            await amend(store, found, key, {"encryption": rewrapped.to_json()})

@@ -3,7 +3,12 @@
 from objects.services.tiers import control, moves, restore
 from objects.tiers import remote
 from tests.support.journals import copy_changes
+from tests.support.namespace import acting
 from tests.support.rebuilding import take_snapshot
+
+
+async def request_restore(store, found, days):
+    return (await restore.request(store, *acting(found), found.question.key, None, days))[1]
 
 
 def test_every_stage_of_tiering_is_rebuilt(source, tmp_path):
@@ -12,10 +17,10 @@ def test_every_stage_of_tiering_is_rebuilt(source, tmp_path):
     space = source.bucket("")
     stages = [
         (moves.transition,),
-        (restore.request, 1),
+        (request_restore, 1),
         (moves.update_restore,),
         (moves.reencode,),
-        (restore.request, None),
+        (request_restore, None),
         (moves.transition,),
     ]
     keys = [str(number) for number in range(len(stages) + 1)]
@@ -50,7 +55,7 @@ def test_a_restore_in_steps_that_a_snapshot_cut_through_is_rebuilt_whole(
     source.run(space.put("key", bytes(range(250)) * 2, storage_class="GLACIER"))
     while step(moves.transition, "key") is moves.Result.UNFINISHED:
         pass
-    step(restore.request, "key", 1)
+    step(request_restore, "key", 1)
     assert step(moves.update_restore, "key") is moves.Result.UNFINISHED
     take_snapshot()
     while step(moves.update_restore, "key") is moves.Result.UNFINISHED:

@@ -7,9 +7,10 @@ import pytest
 
 from core.errors import MalformedPolicy
 from objects.access.evaluator import evaluate
+from objects.access.operations import OPERATIONS, Operation
+from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
 from objects.values.client import ClientInfo
-from s3.operations import TABLE
 from tenants.access import grant
 from tenants.callers import scope_policy
 from tenants.policy.parser import compile_policy, parse_bucket_policy
@@ -128,14 +129,14 @@ def test_the_decision_names_its_statement():
     ],
 )
 def test_conditions(operator, key, value, holds):
-    client = ClientInfo(
-        peer="::ffff:192.0.2.7",
-        query={"prefix": "home/a", "max-keys": "10"},
-        headers={"x-amz-tagging": "Team=bare&b=c"},
-    )
-    documents = {"policy": policy(Condition={operator: {key: value}})}
+    given = Parameters(prefix="home/a", limit=10, tags={"Team": "bare", "b": "c"})
+    keys = OPERATIONS["ListObjects"].keys | OPERATIONS["PutObject"].keys
+    view = replace(bucket(), documents={"policy": policy(Condition={operator: {key: value}})})
+    client = ClientInfo(peer="::ffff:192.0.2.7")
+    request = AccessRequest(CALLERS["bare"], "s3:ListBucket", client, "bucket", view)
+    request.operation, request.parameters = Operation((), keys), given
 
-    assert decide("bare", documents, client=client).allowed is holds
+    assert evaluate(request).allowed is holds
 
 
 @pytest.mark.parametrize(
@@ -181,4 +182,7 @@ def test_a_mistake_in_a_policy_is_named(text, message):
 
 
 def test_a_policy_can_name_the_action_of_every_operation():
-    assert {row.action for row in TABLE if row.action.startswith("s3:")} <= ACTIONS
+    needs = [need for row in OPERATIONS.values() for need in row.needs]
+    needed = [name for need in needs for name in (need.action, need.versioned)]
+
+    assert {name for name in needed if name and name.startswith("s3:")} <= ACTIONS

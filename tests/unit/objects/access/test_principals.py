@@ -10,9 +10,11 @@ from core.io import bridge
 from core.io.streams import Whole
 from objects import blocking
 from objects.access.authorization import authorize
+from objects.access.requester import Requester
+from objects.engine import bucket_changes as buckets
 from objects.models import Version
-from objects.services import buckets
 from objects.services.versions import write
+from objects.values.client import ClientInfo
 from objects.values.draft import Draft
 from tenants import accounts, credentials
 from tenants.models import AccountUser, ApiToken, ConsoleAccount
@@ -49,8 +51,9 @@ def principal(kind, tenant):
 
 
 def begin_put(credential, key, draft=None):
-    found = blocking.call(authorize, credential, "s3:PutObject", "bucket", key)
-    return lambda: blocking.call(write.put, found, key, Whole(b"bytes"), draft or Draft())
+    who = Requester(credential, ClientInfo())
+    put = blocking.call(write.prepare, who, "bucket", key, draft or Draft())
+    return lambda: bridge.run(put(Whole(b"bytes")))
 
 
 @pytest.mark.parametrize("kind", ["key", "token", "console", "anonymous"])
@@ -68,7 +71,8 @@ def test_a_write_that_commits_after_a_revocation_is_refused(tenant, kind):
 @pytest.mark.parametrize("kind", ["key", "token", "console"])
 def test_so_is_a_change_of_configuration(tenant, kind):
     credential, revoke = principal(kind, tenant)
-    found = blocking.call(authorize, credential, "s3:PutBucketTagging", "bucket")
+    who = Requester(credential, ClientInfo())
+    found = blocking.call(authorize, who, "PutBucketTagging", "bucket")
     buckets.configure(found, BucketTags({"when": "before"}))
     revoke()
 

@@ -9,10 +9,10 @@ import pytest
 from core import failpoints
 from core.names import new_id
 from core.observability import metrics
+from objects.engine.writing import described
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.identities import Remembered
-from objects.services.versions.write import described
 from objects.values.draft import Draft
 from tests.support.namespace import Namespace
 

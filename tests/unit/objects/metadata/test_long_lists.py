@@ -9,7 +9,7 @@ import pytest
 
 from core.ranges import ByteRange
 from objects.metadata import long_lists
-from objects.services.reports import durability
+from objects.services.versions import durability
 from storage_nodes.located import Located
 from tests.support.namespace import Namespace
 

@@ -11,14 +11,14 @@ import pytest
 from core.errors import StoreError
 from core.io.streams import Whole
 from core.ranges import ByteRange
-from objects.services import copy
+from objects.engine import writing as write
 from objects.services.multipart_uploads import multipart
-from objects.services.reports import durability
-from objects.services.versions import write
+from objects.services.versions import durability
 from objects.values.draft import UNCONDITIONAL, Draft
 from tests.support.datapath import DataPath, datapath
+from tests.support.namespace import acting
 from tests.support.segments import until
-from tests.support.uploads import Listed
+from tests.support.uploads import Listed, copy_part
 
 MiB = 1 << 20
 
@@ -182,19 +182,22 @@ async def test_durability_follows_what_is_recorded(module_database: str) -> None
 async def test_an_upload_of_small_and_large_parts(module_database: str) -> None:
     async with datapath(coding={"inline_from": 6 * MiB}) as path:
         found = await path.look(wants_version=False)
-        upload = await multipart.create(
-            path.store, found, "big", Draft(), checksum_algorithm=None, checksum_type=None
+        created = await multipart.create(
+            path.store, *acting(found), "big", Draft(), checksum_algorithm=None, checksum_type=None
         )
+        upload = created.upload_id
         sizes = [5 * MiB, 7 * MiB, 10]
         parts = []
         for number, size in enumerate(sizes, start=1):
             body = Whole(content(size, number))
             written = await multipart.upload_part(
-                path.store, found, "big", upload, number, body, Draft()
+                path.store, *acting(found), "big", upload, number, body, Draft()
             )
             parts.append(Listed(number, written.etag))
 
-        await multipart.complete(path.store, found, "big", upload, parts, conditions=UNCONDITIONAL)
+        await multipart.complete(
+            path.store, *acting(found), "big", upload, parts, conditions=UNCONDITIONAL
+        )
 
         whole = b"".join(content(size, number) for number, size in enumerate(sizes, start=1))
         assert await path.get("big") == whole
@@ -209,14 +212,15 @@ async def test_a_part_is_copied_out_of_coded_segments(module_database: str) -> N
         whole = content(5 * MiB)
         await path.put("source", whole)
         found, source = await path.look(wants_version=False), await path.look("source")
-        upload = await multipart.create(
-            path.store, found, "copy", Draft(), checksum_algorithm=None, checksum_type=None
+        created = await multipart.create(
+            path.store, *acting(found), "copy", Draft(), checksum_algorithm=None, checksum_type=None
         )
+        upload = created.upload_id
         part = ByteRange(MiB, 4 * MiB)
 
-        written = await copy.part_copy(path.store, source, found, "copy", upload, 1, part)
+        written = await copy_part(path, source, found, "copy", upload, 1, part)
         await multipart.complete(
-            path.store, found, "copy", upload, [Listed(1, written.etag)],
+            path.store, *acting(found), "copy", upload, [Listed(1, written.etag)],
             conditions=UNCONDITIONAL,
         )  # fmt: skip
         await path.delete("source")

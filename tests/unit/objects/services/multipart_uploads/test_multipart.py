@@ -18,7 +18,7 @@ from core.errors import (
 from core.ranges import ByteRange
 from objects.services.multipart_uploads import uploads
 from objects.values.draft import Conditions
-from tests.support.namespace import Namespace, namespace
+from tests.support.namespace import Namespace, acting, namespace
 from tests.support.uploads import Listed, Upload, begin, leftovers
 
 FIVE = 5 << 20
@@ -180,8 +180,10 @@ async def test_parts_are_listed_page_by_page(space: Namespace) -> None:
         await upload.send(number, b"x" * number)
     found = await space.look(wants_version=False)
 
-    first = await uploads.list_parts(space.store, found, "big", upload.id, after=0, limit=2)
-    rest = await uploads.list_parts(space.store, found, "big", upload.id, after=2, limit=2)
+    first = await uploads.list_parts(
+        space.store, *acting(found), "big", upload.id, after=0, limit=2
+    )
+    rest = await uploads.list_parts(space.store, *acting(found), "big", upload.id, after=2, limit=2)
 
     assert [(part.number, part.size) for part in first.parts] == [(1, 1), (2, 2)]
     assert first.truncated
@@ -191,8 +193,7 @@ async def test_parts_are_listed_page_by_page(space: Namespace) -> None:
 
 async def test_uploads_are_listed_by_key_and_then_by_time(space: Namespace) -> None:
     made = [await begin(space, key) for key in ("b", "a", "b", "dir/1", "dir/2")]
-    bucket = (await space.look(wants_version=False)).bucket
-    assert bucket is not None
+    found = await space.look(wants_version=False)
     shown: list[tuple[str, str]] = []
     prefixes: list[str] = []
     key_marker, id_marker = "", None
@@ -200,7 +201,7 @@ async def test_uploads_are_listed_by_key_and_then_by_time(space: Namespace) -> N
     while True:
         page = await uploads.list_uploads(
             space.store,
-            bucket,
+            *acting(found),
             prefix="",
             delimiter="/",
             key_marker=key_marker,

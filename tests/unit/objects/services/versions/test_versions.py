@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 
 from core.errors import NoSuchKey, PreconditionFailed, StoreError
-from objects.services.listings import listing
+from objects.engine import paging
 from objects.values.draft import Conditions
 from tests.support.namespace import Namespace, Stories
 
@@ -132,7 +132,7 @@ def expected_id(model: Model, version_id: str | None) -> str:
 async def listed(space: Namespace) -> list[tuple[str, str, bool, bool, int]]:
     found = await space.look(wants_version=False)
     assert found.bucket is not None
-    page = await listing.list_versions(space.store, found.bucket, "", None, "", None, 1000)
+    page = await paging.versions_of(space.store, found.bucket, "", None, "", None, 1000)
     return [(*row[:4], row[6]) for row in page.entries]
 
 

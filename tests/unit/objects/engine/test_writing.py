@@ -17,8 +17,8 @@ from core.errors import (
 )
 from core.hashing import checksums
 from core.io.streams import PIECE, Whole
+from objects.engine import writing as write
 from objects.ingest.intake import Budget
-from objects.services.versions import write
 from objects.values.draft import Draft
 from tests.support.namespace import Claim, MiB, Namespace, Refusing, namespace
 

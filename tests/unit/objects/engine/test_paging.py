@@ -14,9 +14,9 @@ from core.config import config
 from core.db.pools import LISTING
 from core.errors import InvalidArgument
 from core.names import new_id
+from objects.engine import paging
+from objects.engine.paging import after_prefix, bounds
 from objects.metadata.found import BucketView
-from objects.services.listings import listing
-from objects.services.listings.listing import after_prefix, bounds
 from tests.support.namespace import Namespace, Stories
 
 # Few characters, so that prefixes and delimiters meet; the highest code points of each length.
@@ -72,7 +72,7 @@ async def all_pages(
     shown: list[tuple[str, bool]] = []
     after = ""
     while True:
-        page = await listing.list_objects(space.store, bucket, prefix, delimiter, after, size)
+        page = await paging.objects_of(space.store, bucket, prefix, delimiter, after, size)
         entries = [(entry[0], False) for entry in page.entries]
         merged = sorted(entries + [(common, True) for common in page.prefixes])
         assert len(merged) <= size
@@ -127,7 +127,7 @@ def test_pages_of_versions_show_each_once_in_order(
         ids: list[str] = []
         key_marker, version_marker = "", None
         while True:
-            page = await listing.list_versions(
+            page = await paging.versions_of(
                 space.store, bucket, prefix, delimiter, key_marker, version_marker, size
             )
             shown += sorted(
@@ -183,7 +183,7 @@ def test_a_marker_behind_the_prefix_ends_the_listing() -> None:
 async def test_the_marker_need_not_exist(space: Namespace) -> None:
     bucket = await fill(space, [Row("a"), Row("c")])
 
-    page = await listing.list_objects(space.store, bucket, "", None, "b", 10)
+    page = await paging.objects_of(space.store, bucket, "", None, "b", 10)
 
     assert [entry[0] for entry in page.entries] == ["c"]
 
@@ -191,7 +191,7 @@ async def test_the_marker_need_not_exist(space: Namespace) -> None:
 async def test_exactly_a_page_is_not_truncated(space: Namespace) -> None:
     bucket = await fill(space, [Row("a"), Row("b")])
 
-    page = await listing.list_objects(space.store, bucket, "", None, "", 2)
+    page = await paging.objects_of(space.store, bucket, "", None, "", 2)
 
     assert (len(page.entries), page.truncated) == (2, False)
 
@@ -199,7 +199,7 @@ async def test_exactly_a_page_is_not_truncated(space: Namespace) -> None:
 async def test_nothing_was_asked_for(space: Namespace) -> None:
     bucket = await fill(space, [Row("a")])
 
-    page = await listing.list_objects(space.store, bucket, "", None, "", 0)
+    page = await paging.objects_of(space.store, bucket, "", None, "", 0)
 
     assert (page.entries, page.truncated) == ([], False)
 
@@ -207,7 +207,7 @@ async def test_nothing_was_asked_for(space: Namespace) -> None:
 async def test_a_key_that_is_the_prefix_is_a_key(space: Namespace) -> None:
     bucket = await fill(space, [Row("asdf/"), Row("asdf/a/b")])
 
-    page = await listing.list_objects(space.store, bucket, "asdf/", "/", "", 10)
+    page = await paging.objects_of(space.store, bucket, "asdf/", "/", "", 10)
 
     assert ([entry[0] for entry in page.entries], page.prefixes) == (["asdf/"], ["asdf/a/"])
 
@@ -215,7 +215,7 @@ async def test_a_key_that_is_the_prefix_is_a_key(space: Namespace) -> None:
 async def test_a_start_inside_a_common_prefix_shows_it(space: Namespace) -> None:
     bucket = await fill(space, [Row("a/1"), Row("a/2"), Row("b")])
 
-    page = await listing.list_objects(space.store, bucket, "", "/", "a/1", 10)
+    page = await paging.objects_of(space.store, bucket, "", "/", "a/1", 10)
 
     assert (page.prefixes, [entry[0] for entry in page.entries]) == (["a/"], ["b"])
 
@@ -225,11 +225,11 @@ async def test_versions_go_on_when_the_marker_was_deleted_meanwhile(versioned: N
         await versioned.put("a", content)
     bucket = (await versioned.look(wants_version=False)).bucket
     assert bucket is not None
-    first = await listing.list_versions(versioned.store, bucket, "", None, "", None, 1)
+    first = await paging.versions_of(versioned.store, bucket, "", None, "", None, 1)
     assert first.next is not None
     await versioned.delete("a", first.next[1])
 
-    rest = await listing.list_versions(versioned.store, bucket, "", None, *first.next, 10)
+    rest = await paging.versions_of(versioned.store, bucket, "", None, *first.next, 10)
 
     assert len(rest.entries) == 2
 
@@ -238,7 +238,7 @@ async def test_a_malformed_version_marker_is_refused(space: Namespace) -> None:
     bucket = await fill(space, [Row("a")])
 
     with pytest.raises(InvalidArgument):
-        await listing.list_versions(space.store, bucket, "", None, "a", "nonsense", 10)
+        await paging.versions_of(space.store, bucket, "", None, "a", "nonsense", 10)
 
 
 async def test_a_listing_shows_what_was_just_put(space: Namespace) -> None:
@@ -246,7 +246,7 @@ async def test_a_listing_shows_what_was_just_put(space: Namespace) -> None:
     bucket = (await space.look(wants_version=False)).bucket
     assert bucket is not None
 
-    page = await listing.list_objects(space.store, bucket, "", None, "", 10)
+    page = await paging.objects_of(space.store, bucket, "", None, "", 10)
 
     kept = {"algorithm": "CRC64NVME", "type": "FULL_OBJECT", "value": ""}
     moment = f"{written.last_modified:%Y-%m-%d %H:%M:%S}"
@@ -264,7 +264,7 @@ async def test_who_lists_keeps_only_listings_waiting(space: Namespace) -> None:
     async with AsyncExitStack() as held:
         for _ in range(busy):
             await held.enter_async_context(lanes.transaction(LISTING))
-        page = asyncio.create_task(listing.list_objects(space.store, found.bucket, "", None, "", 9))
+        page = asyncio.create_task(paging.objects_of(space.store, found.bucket, "", None, "", 9))
         assert await space.store.lookups.locations(found.version)
         assert not page.done()
 

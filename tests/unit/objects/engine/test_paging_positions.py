@@ -1,13 +1,13 @@
 """Recorded positions of deleted versions: exact while they last, and replaced by the id's time."""
 
 from core.names import made_at, new_id
-from objects.services.listings import listing
-from objects.services.versions import write
+from objects.engine import paging
+from objects.engine import writing as write
 
 
 async def versions_after(space, marker):
     bucket = (await space.look()).bucket
-    page = await listing.list_versions(space.store, bucket, "", None, "a", marker, 10)
+    page = await paging.versions_of(space.store, bucket, "", None, "a", marker, 10)
     return [row[1] for row in page.entries]
 
 

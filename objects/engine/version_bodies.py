@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from core.ranges import ByteRange
+from objects.engine.reading import Reading, open_stored, open_version
 from objects.metadata.found import Found
-from objects.services.versions.read import Reading, open_stored, open_version
 from objects.store import Store
 
 

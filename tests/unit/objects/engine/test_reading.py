@@ -9,10 +9,10 @@ import pytest
 from core.errors import NotEnoughShards
 from core.names import new_id
 from core.ranges import ByteRange
+from objects.engine import reading as read
 from objects.metadata.found import Found
 from objects.segments import Located
-from objects.services.reports import durability
-from objects.services.versions import read
+from objects.services.versions import durability
 from tests.support.namespace import MiB, Namespace, drained
 
 
@@ -25,7 +25,9 @@ async def test_a_range_is_cut_out(space: Namespace) -> None:
 async def test_a_small_range_of_a_large_object_is_whole(space: Namespace) -> None:
     await space.put("a", bytes(range(256)) * (3 * MiB // 256))
 
-    reading = await read.open(space.store, await space.look("a"), ByteRange(255, 257))
+    reading = await read.open_version(
+        space.store, (await space.look("a")).version, ByteRange(255, 257)
+    )
 
     assert reading.whole == b"\xff\0"
 
@@ -34,7 +36,7 @@ async def test_a_large_object_is_a_stream(space: Namespace) -> None:
     content = bytes(range(256)) * (3 * MiB // 256)
     await space.put("a", content)
 
-    reading = await read.open(space.store, await space.look("a"), None)
+    reading = await read.open_version(space.store, (await space.look("a")).version, None)
 
     assert reading.whole is None
     assert await drained(reading) == content
@@ -63,7 +65,7 @@ async def test_bytes_that_moved_are_looked_for_once_more(space: Namespace) -> No
 
     stale = await move(space, "a")
 
-    assert (await read.open(space.store, stale, None)).whole == b"hello"
+    assert (await read.open_version(space.store, stale.version, None)).whole == b"hello"
 
 
 async def test_bytes_that_are_gone_are_an_error(space: Namespace) -> None:
@@ -73,7 +75,7 @@ async def test_bytes_that_are_gone_are_an_error(space: Namespace) -> None:
     space.segments._bytes.clear()
 
     with pytest.raises(NotEnoughShards):
-        await read.open(space.store, found, None)
+        await read.open_version(space.store, found.version, None)
 
 
 async def test_a_stream_that_cannot_begin_is_an_error_before_an_answer_does(
@@ -85,7 +87,7 @@ async def test_a_stream_that_cannot_begin_is_an_error_before_an_answer_does(
     space.segments._bytes.clear()
 
     with pytest.raises(NotEnoughShards):
-        await read.open(space.store, found, None)
+        await read.open_version(space.store, found.version, None)
 
 
 def place(

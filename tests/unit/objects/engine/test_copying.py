@@ -12,13 +12,13 @@ from core.errors import InvalidRequest, NoSuchKey, NoSuchVersion, SlowDown
 from core.hashing import checksums
 from core.names import new_id
 from core.ranges import ByteRange
+from objects.engine import copying as copy
+from objects.engine.amending import amend
 from objects.metadata.extents import ExtentRow, cut
-from objects.services import copy
 from objects.services.multipart_uploads import multipart
-from objects.services.versions import tagging
 from objects.values.draft import UNCONDITIONAL, Draft, Written
-from tests.support.namespace import Namespace
-from tests.support.uploads import Listed, begin
+from tests.support.namespace import Namespace, acting
+from tests.support.uploads import Listed, begin, copy_part
 
 
 async def copied(space: Namespace, source: str, target: str, **draft: object) -> Written:
@@ -93,7 +93,7 @@ async def test_copies_of_copies_do_not_pile_up_extents(small_parts: Namespace) -
         source, target = await space.look(str(turn)), await space.look(wants_version=False)
         upload = await begin(space, str(turn + 1))
         parts = [
-            await copy.part_copy(space.store, source, target, upload.key, upload.id, number, None)
+            await copy_part(space, source, target, upload.key, upload.id, number, None)
             for number in (1, 2)
         ]
         await upload.complete(*(Listed(at, one.etag) for at, one in enumerate(parts, 1)))
@@ -170,15 +170,26 @@ async def test_a_source_that_is_there_is_shared_from_its_new_layout(space: Names
 async def test_a_range_becomes_a_part(space: Namespace) -> None:
     await space.put("a", bytes(range(100)))
     found = await space.look(wants_version=False)
-    upload = await multipart.create(
-        space.store, found, "b", Draft(), checksum_algorithm="CRC32", checksum_type="COMPOSITE"
+    created = await multipart.create(
+        space.store,
+        *acting(found),
+        "b",
+        Draft(),
+        checksum_algorithm="CRC32",
+        checksum_type="COMPOSITE",
     )
+    upload = created.upload_id
 
-    written = await copy.part_copy(
-        space.store, await space.look("a"), found, "b", upload, 1, ByteRange(10, 20)
+    written = await copy_part(
+        space, await space.look("a"), found, "b", upload, 1, ByteRange(10, 20)
     )
     await multipart.complete(
-        space.store, found, "b", upload, [Listed(1, written.etag)], conditions=UNCONDITIONAL
+        space.store,
+        *acting(found),
+        "b",
+        upload,
+        [Listed(1, written.etag)],
+        conditions=UNCONDITIONAL,
     )
 
     assert await space.get("b") == bytes(range(10, 20))
@@ -190,7 +201,7 @@ async def test_a_range_becomes_a_part(space: Namespace) -> None:
 async def test_tags_change_without_a_new_version(versioned: Namespace) -> None:
     written = await versioned.put("a", b"x", tags={"old": "1"})
 
-    await tagging.put(versioned.store, await versioned.look("a"), "a", {"new": "2"})
+    await amend(versioned.store, await versioned.look("a"), "a", {"tags": {"new": "2"}})
 
     version = (await versioned.look("a")).version
     assert version is not None
@@ -203,7 +214,7 @@ async def test_tags_go_to_the_version_that_was_asked_for(versioned: Namespace) -
     await versioned.put("a", b"2")
 
     found = await versioned.look("a", old.version_id)
-    await tagging.put(versioned.store, found, "a", {"k": "v"})
+    await amend(versioned.store, found, "a", {"tags": {"k": "v"}})
 
     for version_id, tags in ((old.version_id, {"k": "v"}), (None, {})):
         version = (await versioned.look("a", version_id)).version
@@ -216,7 +227,7 @@ async def test_tags_stay_with_the_version_they_were_meant_for(versioned: Namespa
     found = await versioned.look("a")
     await versioned.put("a", b"2")
 
-    await tagging.put(versioned.store, found, "a", {"k": "v"})
+    await amend(versioned.store, found, "a", {"tags": {"k": "v"}})
 
     for version_id, tags in ((old.version_id, {"k": "v"}), (None, {})):
         version = (await versioned.look("a", version_id)).version
@@ -237,7 +248,7 @@ async def test_tags_of_what_is_gone_are_refused(space: Namespace, versioned: Nam
 
     for one, version, error in found:
         with pytest.raises(error):
-            await tagging.put(one.store, version, "a", {"k": "v"})
+            await amend(one.store, version, "a", {"tags": {"k": "v"}})
 
 
 @given(
