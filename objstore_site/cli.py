@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 import importlib
-import importlib.metadata
 import sys
 
 from core.settings.flags import settings_parser
+from core.version import VERSION
 
 # Imported on demand, so that a storage node does not load Django.
 _MODULES = {"run": "objstore_site.local.__main__", "serve": "objstore_site.serve"}
@@ -42,7 +42,7 @@ def main() -> int:
     parser.add_argument("command", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.version or arguments.command == ["version"]:
-        sys.stdout.write(f"objstore {importlib.metadata.version('objstore')}\n")
+        sys.stdout.write(f"objstore {VERSION}\n")
         return 0
     if not arguments.command:
         parser.print_help()
