@@ -7,6 +7,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Self
+from urllib.parse import unquote_plus
 from uuid import uuid4
 
 from buckets.configuration.document import Document, is_xml_text
@@ -76,9 +77,15 @@ class NotificationRule:
     def matches(self, event: str, key: str) -> bool:
         return (
             (event in self.events or f"{event.rpartition(':')[0]}:*" in self.events)
-            and key.startswith(self.prefix)
-            and key.endswith(self.suffix)
+            and key.startswith(_spellings(self.prefix))
+            and key.endswith(_spellings(self.suffix))
         )
+
+
+def _spellings(text: str) -> tuple[str, str]:
+    """S3 reads a filter as URL-encoded. Rules that were written for the plain key work too."""
+    # Invalid UTF-8 becomes lone surrogates, which no key has.
+    return text, unquote_plus(text, errors="surrogateescape")
 
 
 @dataclass(frozen=True)
