@@ -47,10 +47,11 @@ class RoutingRule:
         if {self.host, self.protocol, self.replace_prefix, self.replace_key} == {None}:
             raise InvalidArgument("A rule must change the host, the protocol or the key.")
 
-    def target_key(self, key: str) -> str:
+    def target(self, key: str) -> tuple[str, str]:
+        """The rule's replacement, and the rest of the visitor's key, which follows it."""
         if self.replace_prefix is not None:
-            return self.replace_prefix + key.removeprefix(self.prefix or "")
-        return key if self.replace_key is None else self.replace_key
+            return self.replace_prefix, key.removeprefix(self.prefix or "")
+        return ("", key) if self.replace_key is None else (self.replace_key, "")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -31,6 +31,7 @@ from s3.request.target import Hosts, decode
 from s3.website import pages
 from s3.wire import Call, Header, Operation, Reply, header
 
+_PATH_SAFE = "/!$&'()*+,;=:@"
 _REDIRECT = "x-amz-website-redirect-location"
 _NO_CACHE: Header = (b"cache-control", b"no-cache")
 
@@ -106,22 +107,39 @@ async def _readable(call: Call, store: Store, key: str) -> read.Readable | None:
 
 
 def _follow(call: Call, rule: RoutingRule, path: str) -> Reply:
-    location = _path_of(rule.target_key(path))
+    location = _target_of(call, rule, path)
     if rule.host or rule.protocol:
         protocol = rule.protocol or ("https" if call.secure else "http")
         location = f"{protocol}://{(rule.host or call.host).rstrip('/')}{location}"
-    if rule.replace_key is None:
-        location = _with_query(call, location)
     return _redirect(rule.status or 301, location)
+
+
+def _target_of(call: Call, rule: RoutingRule, key: str) -> str:
+    """Only the rule can begin a query or fragment; the visitor's key is data wherever it lands."""
+    replacement, rest = rule.target(key)
+    before, hash_mark, fragment = replacement.partition("#")
+    path, question_mark, query = before.partition("?")
+    query, fragment = (quote(text, safe=f"{_PATH_SAFE}?%") for text in (query, fragment))
+    if hash_mark:
+        fragment += quote(rest, safe=_PATH_SAFE)
+    elif question_mark:
+        query += quote(rest)
+    else:
+        path += rest
+    location = _path_of(path) + question_mark + query
+    if rule.replace_key is None and not question_mark:
+        location = _with_query(call, location)
+    return location + hash_mark + fragment
 
 
 def _path_of(key: str) -> str:
     """A second slash at the start would make browsers read the rest as a host name."""
-    return "/" + re.sub("^/", "%2F", quote(key, safe="/!$&'()*+,;=:@"))
+    return "/" + re.sub("^/", "%2F", quote(key, safe=_PATH_SAFE))
 
 
 def _with_query(call: Call, location: str) -> str:
-    return f"{location}?{call.raw_query.decode('latin-1')}" if call.raw_query else location
+    query = call.raw_query.decode("latin-1").replace("#", "%23")
+    return f"{location}?{query}" if query else location
 
 
 def _redirect(status: int, location: str) -> Reply:

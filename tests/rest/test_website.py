@@ -96,6 +96,31 @@ def test_redirects(s3, bucket, visit):
     assert redirect("/a/b?c") == (301, "http://example.org/a/b?c")
 
 
+@pytest.mark.parametrize(
+    ("field", "replacement", "path", "location"),
+    [
+        ("ReplaceKeyPrefixWith", "resize?key=", "/a/b.jpg", "/resize?key=a/b.jpg"),
+        (
+            "ReplaceKeyPrefixWith",
+            "r?w=1%2C&key=",
+            "/a&w=2+%23?w=3",
+            "/r?w=1%2C&key=a%26w%3D2%2B%23",
+        ),
+        ("ReplaceKeyPrefixWith", "#!/", "/a%3Fb%23?q=1", "/?q=1#!/a%3Fb%23"),
+        ("ReplaceKeyPrefixWith", "new 1%/", "/a%3Fb%23c", "/new%201%25/a%3Fb%23c"),
+        ("ReplaceKeyPrefixWith", "/?", "/a", "/%2F?a"),
+        ("ReplaceKeyWith", "search?from=é#top", "/a?q=1", "/search?from=%C3%A9#top"),
+    ],
+)
+def test_only_a_rule_adds_a_query_or_fragment(
+    s3, bucket, visit, field, replacement, path, location
+):
+    rules = [{"Redirect": {field: replacement}}]
+    s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=SITE | {"RoutingRules": rules})
+
+    assert visit(path)["location"] == location
+
+
 def test_text_is_compressed_and_cacheable(s3, bucket, visit):
     packed, unpacked = (
         visit("/app.js", accept_encoding="br, gzip"),
