@@ -125,10 +125,11 @@ class Call:
 
 class Reply:
     """What goes back. `body` is bytes, a stream, or None; `length` is what Content-Length says when
-    `body` is a stream or None (HEAD).
+    `body` is a stream or None (HEAD). `object_size` is for the access log: the size of an object or
+    part whose bytes were not in the request.
     """
 
-    __slots__ = ("body", "headers", "length", "status")
+    __slots__ = ("body", "headers", "length", "object_size", "status")
 
     def __init__(
         self,
@@ -141,6 +142,7 @@ class Reply:
         self.headers = [] if headers is None else headers
         self.body = body
         self.length = length
+        self.object_size: int | None = None
 
 
 Handler = Callable[[Call, Any], Awaitable[Reply]]

@@ -42,18 +42,20 @@ class Record:
 
     def line(self, bucket: BucketView, at: datetime) -> bytes:
         request = self.method and f"{self.method} {_redacted(self.target)} HTTP/1.1"
+        # As in S3, a step within a request, such as reading a copy's source, has bare dashes.
+        quoted = _quoted if request else _word
         fields = (
             bucket.canonical_id,
             bucket.name,
             f"[{at:%d}/{_MONTHS[at.month - 1]}/{at:%Y:%H:%M:%S} +0000]",
             *map(_word, (self.peer, self.requester, self.request_id, self.operation)),
             quote(self.key[:_MAX_FIELD_LENGTH], errors="replace") if self.key else "-",
-            _quoted(request),
+            quoted(request),
             *map(_word, (self.status, self.error_code, self.bytes_sent or None, self.object_size)),
             _word(None if self.duration_s is None else round(self.duration_s * 1000)),
             "-",  # turn-around time
-            _quoted(self.referer and _redacted(self.referer)),
-            _quoted(self.user_agent),
+            quoted(self.referer and _redacted(self.referer)),
+            quoted(self.user_agent),
             _word(self.version_id),
             "-",  # host id
             _word(self.signature_version),

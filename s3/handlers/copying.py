@@ -23,7 +23,7 @@ from s3.handlers.described import written_headers
 from s3.handlers.parts import part_number
 from s3.request.subject import bucket_name, key_of
 from s3.shapes.copying import copy_object_result, copy_part_result
-from s3.wire import Call, Header, Reply, xml_reply
+from s3.wire import Call, Reply, xml_reply
 
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
 _DIRECTIVES = ("COPY", "REPLACE")
@@ -90,7 +90,7 @@ async def copy_object(call: Call, store: Store) -> Reply:
         {stored["algorithm"]: stored["value"]} if stored else {},
         stored["type"] if stored else None,
     )
-    return xml_reply(document, headers=_headers(copied, draft.customer_key))
+    return _reply(document, copied, draft.customer_key)
 
 
 async def upload_part_copy(call: Call, store: Store) -> Reply:
@@ -115,7 +115,7 @@ async def upload_part_copy(call: Call, store: Store) -> Reply:
         written.last_modified,
         {stored["algorithm"]: stored["value"]} if stored else {},
     )
-    return xml_reply(document, headers=_headers(copied, customer_key))
+    return _reply(document, copied, customer_key)
 
 
 def _source(call: Call) -> Source:
@@ -130,11 +130,13 @@ def _options(call: Call) -> copy.CopyOptions:
     )
 
 
-def _headers(copied: copy.Copied, customer_key: bytes | None) -> list[Header]:
+def _reply(document: bytes, copied: copy.Copied, customer_key: bytes | None) -> Reply:
     headers = written_headers(copied.written, customer_key)
     if copied.source_version_id is not None:
         headers.append((b"x-amz-copy-source-version-id", copied.source_version_id.encode()))
-    return headers
+    reply = xml_reply(document, headers=headers)
+    reply.object_size = copied.size
+    return reply
 
 
 def _directive(call: Call, name: str) -> str | None:

@@ -44,7 +44,9 @@ def log_request(
     )
     record.target = (call.raw_path + b"?" + call.raw_query).decode("latin-1").removesuffix("?")
     record.bytes_sent, record.duration_s = call.bytes_out, monotonic() - call.started
-    if call.found.version is not None and status < 400:
+    if reply is not None and reply.object_size is not None:
+        record.object_size = reply.object_size
+    elif call.found.version is not None and status < 400:
         record.object_size = call.found.version.size
     elif call.operation.body in ("payload", "form") and status < 400:
         record.object_size = call.body.length

@@ -12,7 +12,7 @@ from core.io import bridge
 from objects.access_logs import buffer
 from objects.services.access_logs import delivery
 from objects.services.access_logs.targets import SERVICE
-from tests.rest.boto import boto_client, read, refused
+from tests.rest.boto import boto_client, read, refused, upload_parts
 from tests.rest.logins import logged_in
 from tests.support.commands import run_json
 from tests.support.raw_asgi import plain, presigned
@@ -81,6 +81,68 @@ def test_every_api_leaves_records(site, api, s3, versioned, logs):
     ]
     put, root = found[0], f"arn:aws:iam::{api.tenant.account_id}:root"
     assert (put[1], put[4], put[12], put[17], found[2][4]) == (versioned, root, "5", version, "-")
+
+
+def by_operation(site, s3, logs):
+    found = {}
+    for fields in records(delivered(site, s3, logs)):
+        found.setdefault(fields[6], []).append(fields)
+    return found
+
+
+@pytest.mark.parametrize(("kind", "size"), [("OBJECT", "5"), ("PART", "2")])
+def test_a_copy_leaves_records_of_its_source_and_destination(site, s3, versioned, logs, kind, size):
+    version = s3.put_object(Bucket=versioned, Key="a", Body=b"12345")["VersionId"]
+    s3.put_object(Bucket=versioned, Key="b", Body=b"overwritten")
+    source = {"CopySource": {"Bucket": versioned, "Key": "a", "VersionId": version}}
+    if kind == "OBJECT":
+        s3.copy_object(Bucket=versioned, Key="b", **source)
+    else:
+        upload_parts(s3, versioned, "b", [source | {"CopySourceRange": "bytes=1-2"}])
+
+    found = by_operation(site, s3, logs)
+    [get], [put] = found[f"REST.COPY.{kind}_GET"], found[f"REST.COPY.{kind}"]
+    assert (get[3:6], get[18:]) == (put[3:6], put[18:])
+    assert (put[7], put[8][:5], put[9], put[12]) == ("b", "PUT /", "200", size)
+    [text] = delivered(site, s3, logs).values()
+    assert f" REST.COPY.{kind}_GET a - 200 - - 5 - - - - {version} - SigV4 " in text
+
+
+def test_a_multi_delete_leaves_a_record_of_each_key(site, s3, versioned, logs):
+    version = s3.put_object(Bucket=versioned, Key="a")["VersionId"]
+    deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject"}
+    deny["Resource"] = f"arn:aws:s3:::{versioned}/kept"
+    s3.put_bucket_policy(Bucket=versioned, Policy=json.dumps({"Statement": [deny]}))
+    keys = [{"Key": "a", "VersionId": version}, {"Key": "kept"}]
+
+    s3.delete_objects(Bucket=versioned, Delete={"Objects": keys})
+
+    found = by_operation(site, s3, logs)
+    [request] = found["REST.POST.MULTI_OBJECT_DELETE"]
+    assert request[7:11] == ["-", f"POST /{versioned}?delete HTTP/1.1", "200", "-"]
+    assert [one[3:6] for one in found["BATCH.DELETE.OBJECT"]] == [request[3:6]] * 2
+    [text] = delivered(site, s3, logs).values()
+    assert f" BATCH.DELETE.OBJECT a - 204 - - - - - - - {version} " in text
+    assert " BATCH.DELETE.OBJECT kept - 403 AccessDenied - - - - - - - " in text
+
+
+def test_refused_copies_and_batch_listings_are_logged(site, api, other, s3, versioned, logs):
+    s3.put_object(Bucket=versioned, Key="a/b", Body=b"12345")
+    with refused("AccessDenied"):
+        boto_client(other).copy_object(
+            Bucket=other.new_bucket(), Key="k", CopySource=f"{versioned}/a/b"
+        )
+    with refused("NoSuchKey"):
+        s3.copy_object(Bucket=api.new_bucket(), Key="k", CopySource=f"{versioned}/absent")
+    dry_run = {"operation": "delete", "prefix": "a/", "options": {"dry_run": True}}
+    api.post("batch", dry_run | {"bucket": versioned}, expect=200)
+
+    found = by_operation(site, s3, logs)
+    denied, missing = found["REST.COPY.OBJECT_GET"]
+    assert denied[4] == f"arn:aws:iam::{other.tenant.account_id}:root"
+    assert denied[7:13] == ["a/b", "-", "403", "AccessDenied", "-", "-"]
+    assert missing[9:11] == ["404", "NoSuchKey"]
+    assert [one[7] for one in found["BATCH.LIST.BUCKET"]] == ["a/"]
 
 
 def test_a_client_can_neither_forge_a_record_nor_leak_its_signature(site, api, s3, versioned, logs):
