@@ -19,6 +19,7 @@ from objects.engine.owners import Owner
 from objects.metadata.found import BucketView
 from objects.store import Store
 from objects.values import wire
+from objects.values.tier_state import Tiering
 
 # key, last modified, etag, size, storage class, checksum (algorithm and type) or None. Times are
 # text, in UTC: `2026-01-31 12:00:00`, with a fraction of a second when there is one.
@@ -44,6 +45,8 @@ class Page:
     next: str | None
     # Those of listed versions that the bucket's tenant does not own, if they were asked for.
     owners: dict[tuple[str, str | None], Owner] = field(default_factory=dict)
+    # Likewise, the state of those that are restored or being restored.
+    restores: dict[tuple[str, str | None], Tiering] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -56,6 +59,8 @@ class VersionPage:
     next: tuple[str, str | None] | None
     # Those of listed versions that the bucket's tenant does not own, if they were asked for.
     owners: dict[tuple[str, str | None], Owner] = field(default_factory=dict)
+    # Likewise, the state of those that are restored or being restored.
+    restores: dict[tuple[str, str | None], Tiering] = field(default_factory=dict)
 
 
 async def objects_of(

@@ -11,7 +11,14 @@ from objects.store import Store
 from s3.request.paging import limit, read_token, write_token
 from s3.request.subject import bucket_name, bucket_of
 from s3.shapes.buckets import Party
-from s3.shapes.listing import Asked, Others, objects_result, objects_v2_result, versions_result
+from s3.shapes.listing import (
+    Asked,
+    Others,
+    objects_result,
+    objects_v2_result,
+    restore_status,
+    versions_result,
+)
 from s3.shapes.names import Encoder
 from s3.wire import Call, Header, Reply, header, xml_reply
 
@@ -19,6 +26,7 @@ if TYPE_CHECKING:
     from buckets.values import BucketView
 
 PAGE = 1000
+_OPTIONAL = "x-amz-optional-object-attributes"
 
 
 async def list_objects(call: Call, store: Store) -> Reply:
@@ -31,13 +39,14 @@ async def list_objects(call: Call, store: Store) -> Reply:
     if page.truncated:
         # Without a delimiter clients go on behind the last key.
         asked.encode.marker(page.next)
+    owner = owner_of(bucket_of(call))
     return xml_reply(
         objects_result(
             asked,
             page.entries,
             page.prefixes,
-            owner=owner_of(bucket_of(call)),
-            others=_other_owners(page),
+            owner=owner,
+            others=_others(page, owner),
             marker=marker,
             next_marker=page.next if page.truncated and asked.delimiter else None,
             truncated=page.truncated,
@@ -67,13 +76,14 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
         with_owners=with_owners,
         **_named(call, asked),
     )
+    owner = owner_of(bucket_of(call)) if with_owners else None
     return xml_reply(
         objects_v2_result(
             asked,
             page.entries,
             page.prefixes,
-            owner=owner_of(bucket_of(call)) if with_owners else None,
-            others=_other_owners(page),
+            owner=owner,
+            others=_others(page, owner),
             count=len(page.entries) + len(page.prefixes),
             start_after=start_after,
             token=token,
@@ -102,13 +112,14 @@ async def list_object_versions(call: Call, store: Store) -> Reply:
         with_owners=True,
         **_named(call, asked),
     )
+    owner = owner_of(bucket_of(call))
     return xml_reply(
         versions_result(
             asked,
             page.entries,
             page.prefixes,
-            owner=owner_of(bucket_of(call)),
-            others=_other_owners(page),
+            owner=owner,
+            others=_others(page, owner),
             key_marker=key_marker,
             version_id_marker=version_id_marker,
             next_markers=page.next if page.truncated else None,
@@ -121,8 +132,22 @@ def owner_of(bucket: BucketView) -> Party:
     return Party(canonical_id=bucket.canonical_id, display_name=bucket.display_name)
 
 
-def _other_owners(page: listing.Page | listing.VersionPage) -> Others:
-    return {version: Party(*owner).shown() for version, owner in page.owners.items()}
+def _others(page: listing.Page | listing.VersionPage, owner: Party | None) -> Others:
+    others = {version: Party(*other).shown() for version, other in page.owners.items()}
+    usual = owner.shown() if owner else ""
+    for version, tiering in page.restores.items():
+        others[version] = others.get(version, usual) + restore_status(tiering)
+    return others
+
+
+def _wants_restores(call: Call) -> bool:
+    text = call.headers.get(_OPTIONAL, "")
+    names = {name.strip() for name in text.split(",")} - {""}
+    if not names <= {"RestoreStatus"}:
+        raise InvalidArgument(
+            "Invalid attribute name specified.", argument_name=_OPTIONAL, argument_value=text
+        )
+    return bool(names)
 
 
 def _asked(call: Call) -> Asked:
@@ -146,6 +171,7 @@ def _named(call: Call, asked: Asked) -> dict[str, Any]:
         "prefix": call.query.get("prefix"),
         "delimiter": call.query.get("delimiter"),
         "limit": asked.max_keys if "max-keys" in call.query else None,
+        "with_restores": _wants_restores(call),
     }
 
 

@@ -6,7 +6,9 @@ whole way from the database to the wire.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
+from objects.values.tier_state import Tiering
 from s3.shapes import xml
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
@@ -18,7 +20,8 @@ ObjectRow = tuple[str, str, str, int, str, Mapping[str, str] | None]
 # key, version id, is latest, is marker, then as above
 VersionRow = tuple[str, str, bool, bool, str, str, int, str, Mapping[str, str] | None]
 
-# The printed owners of objects that other tenants own, by key and version id (None: current).
+# What is printed in place of the usual owner, by key and version id (None: current): another
+# tenant, or the owner and a restore status.
 Others = Mapping[tuple[str, str | None], str]
 NO_OTHERS: Others = {}
 
@@ -161,6 +164,15 @@ def version_rows(
             for key, version_id, latest, marker, modified, etag, size, storage, checksum in rows
         ]
     )
+
+
+def restore_status(tiering: Tiering) -> str:
+    """Print RestoreStatus of a version that is restored or being restored."""
+    inside = element("IsRestoreInProgress", tiering.is_restoring)
+    if not tiering.is_restoring and tiering.restored_until is not None:
+        until = datetime.fromtimestamp(tiering.restored_until, UTC)
+        inside += element("RestoreExpiryDate", xml.timestamp(until))
+    return f"<RestoreStatus>{inside}</RestoreStatus>"
 
 
 def _checksum(checksum: Mapping[str, str]) -> str:

@@ -127,6 +127,27 @@ def test_a_minimum_size_keeps_small_objects_in_their_class(tiered):
         moved("128K", "GLACIER")
 
 
+@pytest.mark.parametrize("call", ["list_objects", "list_objects_v2", "list_object_versions"])
+def test_listings_show_the_restore_status_on_request(tiered, s3, call):
+    def statuses(*names):
+        listed = getattr(s3, call)(Bucket=tiered.bucket, OptionalObjectAttributes=names)
+        return [row.get("RestoreStatus") for row in listed.get("Contents") or listed["Versions"]]
+
+    tiered.archive("a")
+    tiered.put("b", content=b"")
+    assert statuses("RestoreStatus") == [None, None]
+    tiered.s3("POST", "a?restore", RESTORE, expect=202)
+    assert statuses("RestoreStatus") == [{"IsRestoreInProgress": True}, None]
+    finish("restore")
+
+    restored = statuses("RestoreStatus")[0]
+    assert restored["IsRestoreInProgress"] is False
+    assert f"{restored['RestoreExpiryDate']:%d %b %Y}" in tiered.head("a")["x-amz-restore"]
+    assert statuses() == [None, None]
+    with refused("InvalidArgument"):
+        statuses("Other")
+
+
 def test_noncurrent_versions_move_and_come_back_after_a_restore(tiered, versioned):
     tiered.bucket = versioned
     tiered.put("a")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from objects.access.listings import authorize_listing
 from objects.access.parameters import DEFAULT_LIMIT
 from objects.access.requester import Requester
-from objects.engine import owners
+from objects.engine import owners, restore_status
 from objects.engine.paging import Page as Page
 from objects.engine.paging import VersionPage as VersionPage
 from objects.engine.paging import objects_of, versions_of
@@ -22,6 +22,7 @@ async def list_objects(
     after: str = "",
     limit: int | None = None,
     with_owners: bool = False,
+    with_restores: bool = False,
 ) -> Page:
     """One page of current objects. None stands for a parameter that the request left out."""
     limit = None if limit is None else min(limit, DEFAULT_LIMIT)
@@ -30,6 +31,9 @@ async def list_objects(
     page = await objects_of(store, bucket, prefix or "", delimiter or None, after, most)
     if with_owners:
         page.owners = await owners.of_versions(store, bucket, [row[0] for row in page.entries])
+    if with_restores:
+        keys = [row[0] for row in page.entries]
+        page.restores = await restore_status.of_versions(store, bucket, keys)
     return page
 
 
@@ -43,6 +47,7 @@ async def list_versions(
     after: tuple[str, str | None] = ("", None),
     limit: int | None = None,
     with_owners: bool = False,
+    with_restores: bool = False,
 ) -> VersionPage:
     """One page of versions and delete markers, after a key and one of its version ids."""
     limit = None if limit is None else min(limit, DEFAULT_LIMIT)
@@ -53,4 +58,7 @@ async def list_versions(
     page = await versions_of(store, bucket, prefix or "", delimiter or None, *after, most)
     if with_owners:
         page.owners = await owners.of_versions(store, bucket, [row[0] for row in page.entries])
+    if with_restores:
+        keys = [row[0] for row in page.entries]
+        page.restores = await restore_status.of_versions(store, bucket, keys)
     return page
