@@ -5,6 +5,7 @@
 from objects.access.operations import OPERATIONS
 from s3.handlers.absent import StandIn
 from s3.operations import TABLE, is_implemented
+from s3.request.unsupported_headers import UNSUPPORTED_HEADERS
 from s3.wire import Operation
 
 HEAD = """# S3 compatibility
@@ -85,6 +86,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   `s3:GetObjectTagging` for its source.
 - A part number beyond the last part is `416 InvalidPartNumber`. GetObject counts the parts that
   were completed; GetObjectAttributes shows the numbers they were uploaded with.
+- A checksum on CompleteMultipartUpload that the upload did not announce is verified if the parts
+  have checksums of its algorithm (by default CRC64NVME). Otherwise it is ignored and not stored.
 - Only objects on a [remote tier](tiers.md) need RestoreObject. Transitions have no minimum size.
 - Metadata and other stored header values come back byte for byte as they were sent.
 - Malformed HTTP is `400 BadRequest`, and headers over 64 KiB or 200 fields are
@@ -104,7 +107,28 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's
   default.
 - [Access logs](access-logs.md) can go to another tenant's bucket, and ignore `TargetGrants`.
+- Configurations read back as they were written, except that versioning always shows `MfaDelete`
+  as disabled, and a notification's filter has its prefix first and no empty rule. A logging status
+  without a key format shows `SimplePrefix`, as in Ceph, but not to Terraform's AWS provider.
+- PutBucketRequestPayment accepts only `BucketOwner`.
+- GetObjectAttributes shows a composite checksum with its number of parts, as Ceph does.
+  S3 omits that number.
 - A write with an [object lock](object-lock.md) needs no Content-MD5.
+"""
+UNSUPPORTED = """\
+## Request headers
+
+A documented header that would change the result, and that this store lacks, is
+`501 NotImplemented`, and nothing happens.
+
+| Header | Operations |
+|---|---|
+{rows}
+| `x-amz-write-offset-bytes`, `x-amz-object-lock-event-hold*` | Writes of objects and parts |
+
+Headers that S3 does not know are ignored. So are `x-amz-request-payer`,
+`x-amz-bucket-object-lock-token` and `x-amz-object-annotation-directive`, which have nothing to act
+on. A notification's target must be registered even with `x-amz-skip-destination-validation`.
 """
 COLUMNS = ("Operation", "Request", "Policy action", "Answer")
 LEVELS = (
@@ -118,7 +142,15 @@ LEVELS = (
 def page() -> str:
     """Return the whole page."""
     sections = [_section(level, title, path) for level, title, path in LEVELS]
-    return "\n".join([HEAD, _summary(), *sections, CHOICES])
+    return "\n".join([HEAD, _summary(), *sections, _unsupported_headers(), CHOICES])
+
+
+def _unsupported_headers() -> str:
+    rows = [
+        f"| `{name}`{f', unless `{accepted}`' if accepted else ''} | {', '.join(operations)} |"
+        for name, operations, accepted in UNSUPPORTED_HEADERS
+    ]
+    return UNSUPPORTED.format(rows="\n".join(rows))
 
 
 def _summary() -> str:

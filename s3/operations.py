@@ -39,6 +39,7 @@ from s3.handlers import (
     service,
     tagging,
 )
+from s3.request.unsupported_headers import refusing_unsupported
 from s3.wire import BodyKind, Handler, Level, Operation
 
 
@@ -71,7 +72,7 @@ def _rows(
         header=header,
         wants_version=not public and OPERATIONS[name].reads_version,
         body=body,
-        handler=handler,
+        handler=refusing_unsupported(name, handler),
         public=public,
         rechecked=rechecked,
     )
@@ -161,7 +162,7 @@ _BUCKET: tuple[Iterable[Operation], ...] = (
     _row("GetBucketAccelerateConfiguration", _GET, "bucket", "accelerate", handler=_empty("AccelerateConfiguration")),
     _row("PutBucketAccelerateConfiguration", _PUT, "bucket", "accelerate"),
     _row("GetBucketRequestPayment", _GET, "bucket", "requestPayment", handler=_empty("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")),
-    _row("PutBucketRequestPayment", _PUT, "bucket", "requestPayment"),
+    _row("PutBucketRequestPayment", _PUT, "bucket", "requestPayment", handler=bucket.put_bucket_request_payment, body="xml"),
     _row("GetBucketDefaultStorageClass", _GET, "bucket", "default-storage-class", handler=_empty("DefaultStorageClassConfiguration", "<DefaultStorageClass>STANDARD</DefaultStorageClass>")),
     _row("PutBucketDefaultStorageClass", _PUT, "bucket", "default-storage-class"),
     _row("ListBucketAnalyticsConfigurations", _GET, "bucket", "analytics", handler=_empty("ListBucketAnalyticsConfigurationsResult", "<IsTruncated>false</IsTruncated>")),

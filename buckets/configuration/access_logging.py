@@ -27,6 +27,8 @@ class BucketLogging(Document):
     partition_by: str | None = None
     # The target's tenant, so that logs never go to a stranger who later takes the bucket's name.
     target_account: str = ""
+    # False if the client left the key format out, rather than choosing the simple one.
+    has_key_format: bool = True
 
     def __post_init__(self) -> None:
         if not is_bucket_name(self.target_bucket):
@@ -41,8 +43,13 @@ class BucketLogging(Document):
             raise InvalidArgument(f"Logs are partitioned by {' or '.join(DATE_SOURCES)}.")
 
     def dumps(self) -> str:
-        return json.dumps(asdict(self))
+        stored = asdict(self)
+        # Earlier releases refuse an unknown field, but do without `partition_by`.
+        if not stored.pop("has_key_format"):
+            del stored["partition_by"]
+        return json.dumps(stored)
 
     @classmethod
     def loads(cls, text: str, bucket: str) -> Self:
-        return cls(**json.loads(text))
+        stored = json.loads(text)
+        return cls(**stored, has_key_format="partition_by" in stored)

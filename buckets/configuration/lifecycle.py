@@ -26,6 +26,8 @@ TRANSITION_MINIMUMS = {
     "varies_by_storage_class": ("GLACIER", "DEEP_ARCHIVE"),
 }
 _TRANSITION_MINIMUM_BYTES = 128 << 10
+# Stored in `has_filter_element`: earlier releases refuse an unknown field, but read this as true.
+_STORED_AND = "And"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,6 +63,8 @@ class LifecycleRule:
     size_less_than: int | None = None
     # S3 returns a rule in the form it was given: with <Filter>, or with the older bare <Prefix>.
     has_filter_element: bool = True
+    # Whether the filter was given inside <And>, which it may be even if it has a single part.
+    has_and_element: bool = False
 
     expiration_days: int | None = None
     expiration_date: date | None = None
@@ -177,13 +181,31 @@ class LifecycleConfiguration(Document):
             default=None,
         )
 
+    def upload_abort(self, key: str, initiated: datetime) -> tuple[date, str] | None:
+        """The day at whose start (UTC) an incomplete upload is aborted, and the id of the rule."""
+        next_day = initiated.astimezone(UTC).date() + timedelta(days=1)
+        return min(
+            (
+                (next_day + timedelta(days=rule.abort_uploads_days), rule.id)
+                for rule in self.rules
+                if rule.abort_uploads_days and rule.matches(key, 0, {})
+            ),
+            default=None,
+        )
+
     def dumps(self) -> str:
-        return json.dumps([asdict(rule) for rule in self.rules], default=date.isoformat)
+        rules = [asdict(rule) for rule in self.rules]
+        for rule in rules:
+            if rule.pop("has_and_element"):
+                rule["has_filter_element"] = _STORED_AND
+        return json.dumps(rules, default=date.isoformat)
 
     @classmethod
     def loads(cls, text: str, bucket: str) -> Self:
         rules = json.loads(text)
         for rule in rules:
+            if rule.get("has_filter_element") == _STORED_AND:
+                rule.update(has_filter_element=True, has_and_element=True)
             for name in ("transitions", "noncurrent_transitions"):
                 rule[name] = [Transition(**_with_date(one, "on_date")) for one in rule[name]]
         return cls([LifecycleRule(**_with_date(rule, "expiration_date")) for rule in rules])

@@ -27,7 +27,8 @@ FROM (SELECT %s::uuid, unnest(%s::integer[])) AS wanted (upload, n),
      LATERAL (SELECT * FROM part WHERE upload_id = wanted.upload AND number = wanted.n OFFSET 0) p
 """
 _COMPLETED = """
-SELECT id, etag, checksums, last_modified, is_null FROM version WHERE id = %s
+SELECT id, etag, checksums, last_modified, is_null, size, tags, is_latest
+FROM version WHERE id = %s
 """
 _SOURCE = """
 SELECT e.segment_id, e."offset", e.record_size, e.skip, e.length, s.epoch
@@ -99,7 +100,7 @@ async def parts_numbered(lanes: Lanes, upload_id: UUID, numbers: list[int]) -> d
 
 
 async def completed_version(lanes: Lanes, version_id: UUID) -> tuple[Any, ...] | None:
-    """id, etag, checksums, last_modified, is_null of a version that may be gone."""
+    """The columns of `_COMPLETED`, of a version that may be gone."""
     return await lanes.fetch_one(MISC, _COMPLETED, (version_id,))
 
 

@@ -11,9 +11,10 @@ from s3.wire import Call, Reply, xml_reply
 
 
 async def get_logging(call: Call, store: Store) -> Reply:
-    return xml_reply(
-        logging_result((await shown_bucket(call, store)).configuration.get(BucketLogging))
-    )
+    settings = (await shown_bucket(call, store)).configuration.get(BucketLogging)
+    # Ceph's clients expect the default key format to be shown. To Terraform that is drift.
+    is_terraform = "terraform-provider-aws" in call.headers.get("user-agent", "")
+    return xml_reply(logging_result(settings, with_default_format=not is_terraform))
 
 
 async def put_logging(call: Call, store: Store) -> Reply:

@@ -15,7 +15,7 @@ from s3.handlers.settings import shown_bucket
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_name
 from s3.shapes import buckets as shapes
-from s3.wire import XML, Call, Reply, header, xml_reply
+from s3.wire import XML, Call, Header, Reply, header, xml_reply
 
 _OBJECT_LOCK = "x-amz-bucket-object-lock-enabled"
 _OWNERSHIP = "x-amz-object-ownership"
@@ -37,13 +37,18 @@ async def create_bucket(call: Call, store: Store) -> Reply:
         object_lock=lock == "true",
     )
     await bucket_service.create(store, call.who, name, wanted)
-    return Reply(200, [header(b"location", f"/{name}")])
+    return Reply(200, [header(b"location", f"/{name}"), _arn_header(name)])
 
 
 async def head_bucket(call: Call, store: Store) -> Reply:
     """HEAD bucket: it exists and may be listed."""
     region = header(b"x-amz-bucket-region", (await shown_bucket(call, store)).region)
-    return Reply(200, [region, XML], None, 0)
+    no_alias = (b"x-amz-access-point-alias", b"false")
+    return Reply(200, [region, _arn_header(bucket_name(call)), no_alias, XML], None, 0)
+
+
+def _arn_header(name: str) -> Header:
+    return header(b"x-amz-bucket-arn", f"arn:aws:s3:::{name}")
 
 
 async def delete_bucket(call: Call, store: Store) -> Reply:
@@ -66,6 +71,13 @@ async def put_bucket_versioning(call: Call, store: Store) -> Reply:
     """PUT ?versioning: enable or suspend; there is no way back to neither."""
     status = shapes.parse_versioning(await read_document(call))
     await bucket_service.set_versioning(store, call.who, bucket_name(call), status)
+    return Reply(200)
+
+
+async def put_bucket_request_payment(call: Call, store: Store) -> Reply:
+    """PUT ?requestPayment: there is nothing to store."""
+    await shown_bucket(call, store)
+    shapes.check_request_payment(await read_document(call))
     return Reply(200)
 
 

@@ -9,6 +9,7 @@ from objects.services.multipart_uploads import multipart, uploads
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from objects.values import encryption_headers as sse
+from objects.values.expiration import abort_headers
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers, written_headers
 from s3.request.bodies import parsed, read_whole
@@ -17,7 +18,7 @@ from s3.request.subject import bucket_name, key_of
 from s3.shapes import multipart as shapes
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
-from s3.wire import Call, Header, Reply, header, xml_reply
+from s3.wire import Call, Header, Reply, encoded_headers, header, xml_reply
 
 MAX_UPLOADS = 1000
 
@@ -36,6 +37,7 @@ async def create_multipart_upload(call: Call, store: Store) -> Reply:
         checksum_type=kind,
     )
     headers: list[Header] = encryption_headers(created.encryption, draft.customer_key)
+    headers += encoded_headers(abort_headers(created.bucket, key_of(call), created.initiated))
     if algorithm is not None and kind is not None:
         headers += [
             header(b"x-amz-checksum-algorithm", algorithm),

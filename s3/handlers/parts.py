@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from objects.services.multipart_uploads import multipart, uploads
 from objects.store import Store
+from objects.values.expiration import abort_headers
 from s3.handlers import drafts
 from s3.handlers.described import encryption_headers
 from s3.handlers.object_write import checksum_echo
@@ -12,7 +13,7 @@ from s3.request.subject import bucket_name, key_of
 from s3.shapes import multipart as shapes
 from s3.shapes.buckets import Party
 from s3.shapes.names import Encoder
-from s3.wire import Call, Reply, xml_reply
+from s3.wire import Call, Reply, encoded_headers, xml_reply
 
 MAX_PARTS = 1000
 
@@ -81,5 +82,6 @@ async def list_parts(call: Call, store: Store) -> Reply:
             max_parts=asked,
             checksum_algorithm=page.upload.checksum_algorithm,
             checksum_type=page.upload.checksum_type,
-        )
+        ),
+        headers=encoded_headers(abort_headers(page.bucket, key_of(call), page.upload.initiated)),
     )

@@ -25,17 +25,19 @@ def parse_logging(body: bytes) -> BucketLogging | None:
         if partition_by not in DATE_SOURCES:
             raise MalformedXML(f"<PartitionDateSource> must be {' or '.join(DATE_SOURCES)}.")
     target = node.required("TargetBucket").strip()
-    return BucketLogging(target, node.value("TargetPrefix") or "", partition_by)
+    prefix = node.value("TargetPrefix") or ""
+    return BucketLogging(target, prefix, partition_by, has_key_format=bool(key_format.children))
 
 
-def logging_result(settings: BucketLogging | None) -> bytes:
+def logging_result(settings: BucketLogging | None, *, with_default_format: bool) -> bytes:
     if settings is None:
         return xml.document("BucketLoggingStatus", "")
     partitioned = group("PartitionedPrefix", element("PartitionDateSource", settings.partition_by))
+    simple = "<SimplePrefix/>" if settings.has_key_format or with_default_format else ""
     enabled = group(
         "LoggingEnabled",
         element("TargetBucket", settings.target_bucket),
         element("TargetPrefix", settings.target_prefix),
-        group(_FORMAT, partitioned or "<SimplePrefix/>"),
+        group(_FORMAT, partitioned or simple),
     )
     return xml.document("BucketLoggingStatus", enabled)

@@ -90,7 +90,8 @@ def location_result(region: str) -> bytes:
 
 def versioning_result(status: str) -> bytes:
     """Print VersioningConfiguration; a bucket that never had versioning shows no status."""
-    return xml.document("VersioningConfiguration", element("Status", status or None))
+    inside = element("Status", status) + element("MfaDelete", "Disabled") if status else ""
+    return xml.document("VersioningConfiguration", inside)
 
 
 def parse_versioning(body: bytes) -> str:
@@ -105,6 +106,17 @@ def parse_versioning(body: bytes) -> str:
     if status not in ("Enabled", "Suspended"):
         raise MalformedXML("<Status> must be Enabled or Suspended.")
     return status
+
+
+def check_request_payment(body: bytes) -> None:
+    """Accept only what holds for every bucket: its owner pays."""
+    node = xml.parse(body, "RequestPaymentConfiguration")
+    node.only("Payer")
+    payer = node.required("Payer").strip()
+    if payer == "Requester":
+        raise OperationNotImplemented("Requester Pays is not implemented.")
+    if payer != "BucketOwner":
+        raise MalformedXML("<Payer> must be BucketOwner or Requester.")
 
 
 def ownership_result(name: str) -> bytes:

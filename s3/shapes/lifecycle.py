@@ -42,6 +42,11 @@ def _parsed_rule(node: Node, minimum: str | None) -> LifecycleRule:
         raise MalformedXML("<Status> must be Enabled or Disabled.")
     expiration = section(node, "Expiration", "Days", "Date", _MARKERS)
     noncurrent = section(node, _NONCURRENT_EXPIRATION, "NoncurrentDays", _NEWER)
+    outer = node.child("Filter")
+    form = {
+        "has_filter_element": outer is not None,
+        "has_and_element": outer is not None and outer.child("And") is not None,
+    }
     return LifecycleRule(
         id=node.value("ID") or "",
         enabled=status == "Enabled",
@@ -58,7 +63,7 @@ def _parsed_rule(node: Node, minimum: str | None) -> LifecycleRule:
             _parsed_transition(one, "NoncurrentDays") for one in node.all(_NONCURRENT_TRANSITION)
         ],
         transition_minimum=minimum,
-        **parse_filter(node, with_sizes=True),
+        **parse_filter(node, with_sizes=True) | form,
     )
 
 
@@ -127,6 +132,7 @@ def _printed_filter(rule: LifecycleRule) -> str:
         rule.prefix,
         rule.tags,
         *(element(name, getattr(rule, field)) for field, name in SIZE_FILTERS.items()),
+        in_and=rule.has_and_element,
     )
 
 

@@ -1,7 +1,7 @@
 """Notification rules as XML."""
 
 from buckets.configuration.notifications import NotificationRule, Notifications
-from core.errors import InvalidArgument
+from core.errors import InvalidArgument, OperationNotImplemented
 from s3.shapes import xml
 from s3.shapes.xml import Node, element
 
@@ -10,6 +10,8 @@ _FILTERS = ("prefix", "suffix")
 
 def parse_notifications(body: bytes) -> Notifications:
     node = xml.parse(body, "NotificationConfiguration")
+    if node.child("EventBridgeConfiguration") is not None:
+        raise OperationNotImplemented("EventBridge is not implemented; use an event target.")
     node.only("QueueConfiguration", "TopicConfiguration", "CloudFunctionConfiguration")
     return Notifications([_parsed_rule(rule) for rule in node.children])
 

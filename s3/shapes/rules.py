@@ -33,10 +33,12 @@ def parse_filter(rule: Node, *, with_sizes: bool) -> dict[str, Any]:
     }
 
 
-def print_filter(prefix: str | None, tags: Mapping[str, str], *others: str) -> str:
+def print_filter(
+    prefix: str | None, tags: Mapping[str, str], *others: str, in_and: bool = False
+) -> str:
     printed_tags = (group("Tag", element("Key", k), element("Value", v)) for k, v in tags.items())
     parts = [element("Prefix", prefix), *printed_tags, *others]
-    inside = group("And", *parts) if sum(map(bool, parts)) > 1 else "".join(parts)
+    inside = group("And", *parts) if in_and or sum(map(bool, parts)) > 1 else "".join(parts)
     return f"<Filter>{inside}</Filter>"
 
 

@@ -31,7 +31,7 @@ DELETABLE = ["policy", "tagging", "cors", "lifecycle", "website", "encryption",
              "publicAccessBlock", "ownershipControls", "replication", "metrics&id=a"]  # fmt: skip
 SUPPORTED = ("replication", "notification", "policy", "cors", "publicAccessBlock", "lifecycle")
 REFUSED = ["policy", "cors", "lifecycle", "replication",
-           "notification", "accelerate", "requestPayment",
+           "notification", "accelerate",
            "publicAccessBlock", "default-storage-class"]  # fmt: skip
 
 

@@ -153,6 +153,8 @@ PUBLIC = {"Preflight", "PostObject", "GetReplicationProtocol"}
 BODIES = {
     "PutBucketNotificationConfiguration": "<NotificationConfiguration/>",
     "PutBucketVersioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+    "PutBucketRequestPayment": "<RequestPaymentConfiguration><Payer>BucketOwner</Payer>"
+    "</RequestPaymentConfiguration>",
     "PutBucketTagging": "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>",
     "TagResource": "<TagResourceRequest><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></TagResourceRequest>",
     "RestoreObject": "<RestoreRequest><Days>1</Days></RestoreRequest>",

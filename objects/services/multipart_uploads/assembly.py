@@ -82,10 +82,26 @@ def assemble(
     )
 
 
-def check_whole(assembled: Assembled, algorithm: str, value: str | None) -> None:
-    """Whether the whole object's checksum is what the client says."""
+def check_whole(upload: Upload, assembled: Assembled, algorithm: str, value: str | None) -> None:
+    """Raise `BadDigest` if the parts contradict the checksum that the client gives for the object.
+
+    S3 ignores a checksum that the upload did not announce. Here it is ignored only if the parts
+    have no checksums of its algorithm to compare it with.
+    """
     kept = assembled.checksum
-    if kept is None or kept["algorithm"] != algorithm or value not in _spellings(kept["value"]):
+    right: list[str] = []
+    if kept is not None and kept["algorithm"] == algorithm:
+        right += _spellings(kept["value"])
+    if upload.checksum_algorithm is None:
+        if not right:
+            checksums.decode(algorithm, (value or "").partition("-")[0])
+            return
+        # No type was announced either. The checksum of a single part is that of all the bytes.
+        of_parts = [checksum for _, _, checksum in assembled.parts if checksum]
+        raw = [checksums.decode(algorithm, checksum) for checksum in of_parts]
+        right += _spellings(checksums.composite(algorithm, raw))
+        right += of_parts if len(of_parts) == 1 else []
+    if value not in right:
         raise BadDigest(f"The {algorithm} you specified did not match the calculated checksum.")
 
 

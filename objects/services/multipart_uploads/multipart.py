@@ -220,7 +220,7 @@ async def complete(
         if customer_key is not None or upload.checksum_algorithm is not None:
             data_keys.check_customer_key(upload.envelope, customer_key)
         if upload.state == "completed":
-            return await _answer_again(store, upload, parts)
+            return await _answer_again(store, bucket, upload, parts)
         assemble = partial(
             assembly.assemble, upload, parts, sent, store.config.limits.part_min_bytes
         )
@@ -275,7 +275,7 @@ def _check_claims(
             " request must use the same checksum mode."
         )
     if checksum is not None:
-        assembly.check_whole(assembled, *checksum)
+        assembly.check_whole(upload, assembled, *checksum)
 
 
 async def _completed_envelope(
@@ -320,20 +320,24 @@ def _version_of(
     }
 
 
-async def _answer_again(store: Store, upload: Upload, parts: Sequence[ListedPart]) -> Written:
+async def _answer_again(
+    store: Store, bucket: BucketView, upload: Upload, parts: Sequence[ListedPart]
+) -> Written:
     """The answer a completed upload has had, while its version stands and the list is the same."""
     assert upload.version_id is not None
     made = await queries.completed_version(store.lanes, upload.version_id)
     await queries.reach_standby(store.lanes)
     if made is None or upload.completed != assembly.listed(parts):
         raise NoSuchUpload(upload_id=upload.upload_id)
-    version_id, etag, checksum, last_modified, is_null = made
+    version_id, etag, checksum, last_modified, is_null, size, tags, is_latest = made
+    expiry = expiration(bucket, upload.key, size, tags or {}, last_modified) if is_latest else None
     return Written(
         version_id=wire.shown(version_id, is_null=is_null),
         etag=etag,
         checksums=checksum,
         last_modified=last_modified,
         encryption=upload.envelope,
+        expiration=expiry,
     )
 
 
