@@ -27,13 +27,12 @@ from core.names import check_key
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
-from objects.access.request import AccessRequest, Overrides
+from objects.access.request import AccessRequest
 from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
 from objects.store import Store
 from objects.values import wire
 from objects.values.client import Client
-from tenants.policy.statements import Decision
 from tenants.principal import SYSTEM, Caller
 
 Check = Callable[[Found], None]
@@ -242,32 +241,6 @@ def require_acl_accepted(found: Found, acl: str | None) -> None:
 
     if acl is not None:
         check_now_and_at_commit(found, check)
-
-
-def access_request(
-    found: Found, client: Client, action: str, key: str | None = None
-) -> AccessRequest:
-    """A request for one action outside any operation."""
-    name, bucket = found.question.bucket, found.bucket
-    if action == "s3:CreateBucket":
-        bucket = None
-    elif name is not None and bucket is None:
-        raise NoSuchBucket(bucket_name=name)
-    version = found.version if key is not None and key == found.question.key else None
-    return AccessRequest(found.caller, action, client, name, bucket, key, version)
-
-
-def explain(
-    found: Found,
-    client: Client,
-    action: str,
-    key: str | None = None,
-    overrides: Overrides | None = None,
-) -> Decision:
-    """The decision about one action, with the given values of condition keys."""
-    request = access_request(found, client, action, key)
-    request.overrides = overrides
-    return evaluate(request)
 
 
 def check_now_and_at_commit(found: Found, check: Check) -> None:

@@ -35,7 +35,7 @@ class AccessRequest:
     bucket: BucketView | None
     key: str | None = None
     version: VersionView | None = None
-    # None for an action that is asked about by itself, as in a simulation.
+    # None for an action that is asked about by itself.
     operation: Operation | None = None
     parameters: Parameters = NO_PARAMETERS
     by_operator: bool = False

@@ -34,11 +34,11 @@ class HttpsStore(LocalStore):
         except requests.ConnectionError:
             return False
 
-    def connect(self, trusted_pem, version=ssl.TLSVersion.TLSv1_3, name=None):
+    def connect(self, trusted_pem, version=ssl.TLSVersion.TLSv1_3, name=None, source="127.0.0.1"):
         context = ssl.create_default_context(cafile=trusted_pem)
         context.check_hostname = name is not None
         context.maximum_version = version
-        sock = socket.create_connection(("127.0.0.1", self.port), timeout=60)
+        sock = socket.create_connection(("127.0.0.1", self.port), 60, (source, 0))
         return context.wrap_socket(sock, server_hostname=name)
 
 
@@ -85,6 +85,22 @@ def test_large_objects_round_trip(store, client):
     assert client.get_object(**target)["Body"].read() == body
     closing = requests.get(url, headers={"Connection": "close"}, verify=str(store.pem), timeout=60)
     assert closing.content == body
+
+
+def test_a_policy_sees_the_tls_version_of_a_client_but_not_of_a_proxy(store, client):
+    client.create_bucket(Bucket="modern")
+    statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:ListBucket", "Resource": "*"}
+    statement["Condition"] = {"NumericGreaterThan": {"s3:TlsVersion": 1.2}}
+    client.put_bucket_policy(Bucket="modern", Policy=json.dumps({"Statement": [statement]}))
+
+    def status(source, version):
+        with store.connect(store.pem, version, source=source) as connection:
+            connection.sendall(b"GET /modern HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            return int(connection.recv(1024).split()[1])
+
+    assert status("127.0.0.2", ssl.TLSVersion.TLSv1_3) == 200
+    assert status("127.0.0.2", ssl.TLSVersion.TLSv1_2) == 403
+    assert status("127.0.0.1", ssl.TLSVersion.TLSv1_3) == 403
 
 
 def test_a_rejected_upload_receives_its_error(store, client):

@@ -7,6 +7,10 @@ from collections.abc import Mapping
 from core.errors import AccessDenied, InvalidArgument
 from objects import blocking
 from objects.access import authorization
+from objects.access.evaluator import evaluate
+from objects.access.operations import EXISTING, OPERATIONS, Need, Operation
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.values.client import Client
 from tenants.callers import caller_for
@@ -51,6 +55,16 @@ def explain(
         raise AccessDenied("The bucket belongs to another tenant.")
     caller = None if user is None else caller_for(user)
     simulated = Found(found.question, caller, found.bucket, found.version, {})
-    return authorization.explain(
-        simulated, client, known, key, {"s3:versionid": version_id} | overrides
-    )
+    parameters = Parameters(version_id=version_id)
+    who = Requester(None, client)
+    request = authorization.request_for(simulated, who, _operation_of(known), key, parameters)
+    request.action, request.overrides = known, overrides
+    return evaluate(request)
+
+
+def _operation_of(action: str) -> Operation:
+    """The usual operation for an action, which decides the condition keys that have a value."""
+    for operation in OPERATIONS.values():
+        if action in (operation.needs[0].action, operation.needs[0].versioned):
+            return operation
+    return Operation((Need(action),), EXISTING, reads_version=True)
