@@ -30,7 +30,8 @@ async def admit(
     known whether a stranger may use the bucket, the service that authorizes the request counts it.
     """
     found = who.found or await _limits(store, who, bucket)
-    if operation is not None:
+    # An API hands over a remembered look-up only after `screen` has passed it.
+    if operation is not None and not (who.found and found.is_remembered):
         try:
             screen(found, who, operation, key, version_id)
         except StoreError:

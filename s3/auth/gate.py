@@ -268,6 +268,7 @@ class Gate:
             self._verify(call, claim, payload_hash, remembered.caller)
             who = Requester(None, call)
             screen(remembered, who, call.operation.name, call.key, call.query.get("versionId"))
+            judgement.check_owner(call, remembered)
         except StoreError:
             call.signature = call.caller = None
             return False

@@ -62,7 +62,7 @@ class Recheck:
             if fresh.caller.secret != self._call.caller.secret:
                 raise SignatureDoesNotMatch(AWSAccessKeyId=self._call.caller.key_id)
             admission.check_standing(fresh.caller)
-        _check_owner(self._call, fresh)
+        check_owner(self._call, fresh)
 
 
 async def admit(call: Call, store: Store, found: Found, version_id: str | None = None) -> None:
@@ -71,7 +71,7 @@ async def admit(call: Call, store: Store, found: Found, version_id: str | None =
     call.found, call.who = found, Requester(found.question.access_key, call, found)
     try:
         await admission.admit(store, call.who, call.bucket, name, call.key, version_id)
-        _check_owner(call, found)
+        check_owner(call, found)
     except AccessDenied as error:
         if found.bucket is not None and name == "HeadBucket":
             # SDKs discover a bucket's region with an anonymous HEAD.
@@ -81,7 +81,8 @@ async def admit(call: Call, store: Store, found: Found, version_id: str | None =
         found.check = Recheck(call)
 
 
-def _check_owner(call: Call, found: Found) -> None:
+def check_owner(call: Call, found: Found) -> None:
+    """Refuse a call that expects the bucket to belong to another account."""
     expected, bucket = call.headers.get(_OWNER), found.bucket
     is_other = expected is not None and bucket is not None and expected != bucket.account_id
     if is_other and call.operation.name != "CreateBucket":
