@@ -22,6 +22,7 @@ from replication.models import Link
 from replication.permissions import INTERNAL, Permission
 from tenants.delegation import Delegation
 from tenants.iam import delegating
+from tenants.iam.actors import connection_keys
 from tenants.policy.parser import ARN_PREFIX
 from tenants.principal import SYSTEM, Caller
 
@@ -101,15 +102,7 @@ def _delegation(
     role = delegating.find_role(bucket.tenant_id, role_arn.strip())
     if role is None:
         return delegating.of_caller(caller)
-    keys = {
-        "aws:securetransport": ["true" if client.secure else "false"],
-        "aws:sourceip": [client.peer],
-        "aws:useragent": [client.headers.get("user-agent", "")],
-        "aws:referer": [client.headers.get("referer", "")],
-        "aws:requestedregion": [bucket.region],
-        "aws:viaawsservice": ["false"],
-    }
-    keys = {name: values for name, values in keys.items() if values[0]}
+    keys = connection_keys(client.peer, client.secure, client.headers)
     return delegating.pass_role(caller, role, ARN_PREFIX + bucket.name, keys, _SESSION_NAME)
 
 

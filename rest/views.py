@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar
 from urllib.parse import unquote_to_bytes
@@ -35,6 +36,7 @@ from rest.access_log import LoggedRequest, Outcome
 from rest.authentication import BearerAuthentication, ConsoleAuthentication
 from rest.parsers import AlwaysJson, BoundedJsonParser
 from rest.serializers import validated
+from tenants.iam.actors import connection_keys
 from tenants.models import Role
 from tenants.roles import Identity
 
@@ -98,11 +100,13 @@ class ApiView(APIView):
         """`BucketListView` is `bucket_list` in URL names, operation ids and metrics."""
         return re.sub(r"(?<!^)(?=[A-Z])", "_", cls.__name__.removesuffix("View")).lower()
 
-    @property
+    @cached_property
     def identity(self) -> Identity:
         identity: object = self.request.auth
         assert isinstance(identity, Identity)
-        return identity
+        peer, is_secure = self.context.source_address, self.request.is_secure()
+        keys = connection_keys(peer, is_secure, self.request.headers)
+        return replace(identity, request_keys=keys)
 
     @property
     def chosen_tenant(self) -> str | None:

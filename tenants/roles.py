@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from django.contrib.auth.models import User
@@ -25,6 +25,8 @@ class Identity:
     source: ApiToken | User
     role: str
     user: AccountUser | None
+    # The condition keys of the request's connection, for `tenants.administration.denials`.
+    request_keys: Mapping[str, Sequence[str]] = field(default_factory=dict, compare=False)
 
     def __post_init__(self) -> None:
         # An operator must be able to lift the suspension of its own tenant.

@@ -17,7 +17,7 @@ from rest.pagination import (
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
-from tenants.administration import keys
+from tenants.administration import denials, keys
 from tenants.models import Role
 
 
@@ -55,7 +55,8 @@ class AccessKeyListView(ApiView):
     def get(self, request: Request) -> Response:
         """List access keys, without secrets."""
         query = self.query(OwnerQuery)
-        rows = filtered(self.identity.keys(), query, **OWNER_LOOKUPS)
+        owners = denials.permitted(self.identity, self.identity.users(), "ListAccessKeys")
+        rows = filtered(self.identity.keys().filter(user__in=owners), query, **OWNER_LOOKUPS)
         return paginate(rows, AccessKeySerializer, query)
 
     @extend_schema(request=NewKeySerializer, responses={201: IssuedKeySerializer})
@@ -73,13 +74,15 @@ class AccessKeyView(ApiView):
     @extend_schema(responses=AccessKeySerializer)
     def get(self, request: Request, access_key: str) -> Response:
         """Describe an access key."""
-        return Response(AccessKeySerializer(self.identity.keys().get(pk=access_key)).data)
+        key = self.identity.keys().get(pk=access_key)
+        denials.require(self.identity, key.user, "ListAccessKeys")
+        return Response(AccessKeySerializer(key).data)
 
     @extend_schema(request=KeyChangeSerializer, responses=AccessKeySerializer)
     def patch(self, request: Request, access_key: str) -> Response:
         """Disable an access key. An admin can enable it again."""
         keys.enable_key(self.identity, access_key, **self.body(KeyChangeSerializer))
-        return self.get(request, access_key)
+        return Response(AccessKeySerializer(self.identity.keys().get(pk=access_key)).data)
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, access_key: str) -> Response:

@@ -18,7 +18,7 @@ from rest.pagination import (
 from rest.router import route
 from rest.serializers import Shape, Text
 from rest.views import ApiView
-from tenants.administration import logins
+from tenants.administration import denials, logins
 from tenants.models import Role
 
 
@@ -51,7 +51,9 @@ class ConsoleAccountListView(ApiView):
     def get(self, request: Request) -> Response:
         """List console accounts."""
         query = self.query(OwnerQuery)
-        rows = filtered(self.identity.console_accounts(), query, **OWNER_LOOKUPS)
+        owners = denials.permitted(self.identity, self.identity.users(), "GetLoginProfile")
+        rows = self.identity.console_accounts().filter(user__in=owners)
+        rows = filtered(rows, query, **OWNER_LOOKUPS)
         return paginate(rows, ConsoleAccountSerializer, query)
 
     @extend_schema(request=NewConsoleAccountSerializer, responses={201: ConsoleAccountSerializer})
@@ -70,6 +72,7 @@ class ConsoleAccountView(ApiView):
     def get(self, request: Request, account_id: UUID) -> Response:
         """Describe a console account."""
         account = self.identity.console_accounts().get(pk=account_id)
+        denials.require(self.identity, account.user, "GetLoginProfile")
         return Response(ConsoleAccountSerializer(account).data)
 
     @extend_schema(request=ConsoleAccountChangeSerializer, responses=ConsoleAccountSerializer)

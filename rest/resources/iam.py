@@ -17,7 +17,7 @@ from rest.pagination import filtered, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
-from tenants.administration import iam
+from tenants.administration import denials, iam
 from tenants.iam import entities, sessions
 from tenants.iam.built_in import BUILT_IN
 from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
@@ -152,7 +152,8 @@ def _resource(
             description=f"List {model._meta.verbose_name_plural}.",
         )
         def get(self, request: Request) -> Response:
-            query, rows = self.query(IamQuery), iam.visible(self.identity, model)
+            query = self.query(IamQuery)
+            rows = denials.listed(self.identity, iam.visible(self.identity, model))
             return paginate(filtered(rows, query, tenant="tenant__name", name="name"), shown, query)
 
         @extend_schema(request=new, responses={201: shown}, description=f"Create the {label}.")
@@ -166,13 +167,18 @@ def _resource(
         def entity(self) -> Any:
             return iam.visible(self.identity, model).get(pk=self.kwargs[f"{path}_id"])
 
+        def described(self) -> Any:
+            entity = self.entity()
+            denials.require_description(self.identity, entity)
+            return entity
+
         @extend_schema(responses=shown, description=f"Describe the {label}.")
         def get(self, request: Request, **_: UUID) -> Response:
-            return Response(shown(self.entity()).data)
+            return Response(shown(self.described()).data)
 
         @extend_schema(request=changed, responses=shown, description="Replace the given fields.")
         def patch(self, request: Request, **_: UUID) -> Response:
-            entity = self.entity()
+            entity = self.described()
             actor = iam.actor_for(self.identity, entity.tenant)
             return Response(shown(iam.update(actor, entity, **self.body(changed))).data)
 
@@ -227,6 +233,7 @@ class BuiltInPolicyListView(_IamView):
     @extend_schema(responses=page_of(BuiltInPolicySerializer))
     def get(self, request: Request) -> Response:
         """List the managed policies that every tenant has."""
+        denials.require_listing(self.identity, ManagedPolicy)
         page = {"results": BUILT_IN.values(), "next_cursor": None}
         return Response(page_of(BuiltInPolicySerializer)(page).data)
 

@@ -15,6 +15,7 @@ from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView, DataView, call
 from tenants import limits
+from tenants.administration import denials
 from tenants.models import Role
 
 
@@ -87,11 +88,14 @@ class AccessKeyLimitsView(ApiView):
     @extend_schema(responses=RateLimitSerializer)
     def get(self, request: Request, access_key: str) -> Response:
         """An access key's rate limit."""
-        return Response(limits.describe(self.identity.keys().get(pk=access_key)))
+        key = self.identity.keys().get(pk=access_key)
+        denials.require(self.identity, key.user, "ListAccessKeys")
+        return Response(limits.describe(key))
 
     @extend_schema(request=RateLimitSerializer, responses=RateLimitSerializer)
     def patch(self, request: Request, access_key: str) -> Response:
         """Change the rate limit. For admins."""
         key = self.identity.keys().get(pk=access_key)
+        denials.require(self.identity, key.user, "UpdateAccessKey")
         limits.set_for_key(key, self.body(RateLimitSerializer), self.identity.actor)
         return Response(limits.describe(key))

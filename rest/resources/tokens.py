@@ -18,7 +18,7 @@ from rest.pagination import (
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
-from tenants.administration import keys
+from tenants.administration import denials, keys
 from tenants.models import Role
 from tenants.tokens import MAX_BUCKETS, MAX_NAME_LENGTH, SCOPES
 
@@ -58,7 +58,8 @@ class TokenListView(ApiView):
     def get(self, request: Request) -> Response:
         """List tokens, without secrets."""
         query = self.query(OwnerQuery)
-        rows = filtered(self.identity.tokens(), query, **OWNER_LOOKUPS)
+        owners = denials.permitted(self.identity, self.identity.users(), "ListAccessKeys")
+        rows = filtered(self.identity.tokens().filter(user__in=owners), query, **OWNER_LOOKUPS)
         return paginate(rows, TokenSerializer, query)
 
     @extend_schema(request=NewTokenSerializer, responses={201: IssuedTokenSerializer})
@@ -77,7 +78,9 @@ class TokenView(ApiView):
     @extend_schema(responses=TokenSerializer)
     def get(self, request: Request, token_id: UUID) -> Response:
         """Describe a token."""
-        return Response(TokenSerializer(self.identity.tokens().get(pk=token_id)).data)
+        token = self.identity.tokens().get(pk=token_id)
+        denials.require(self.identity, token.user, "ListAccessKeys")
+        return Response(TokenSerializer(token).data)
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, token_id: UUID) -> Response:

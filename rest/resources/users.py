@@ -21,8 +21,8 @@ from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
 from tenants.access import GRANTS, grant
-from tenants.administration import users
-from tenants.models import Role
+from tenants.administration import denials, users
+from tenants.models import AccountUser, Role
 
 
 class UserSerializer(PolicyHolderFields):
@@ -77,7 +77,8 @@ class UserListView(ApiView):
     def get(self, request: Request) -> Response:
         """List users."""
         query = self.query(UserQuery)
-        rows = filtered(self.identity.users(), query, tenant="tenant__name", name="name")
+        rows = denials.listed(self.identity, self.identity.users())
+        rows = filtered(rows, query, tenant="tenant__name", name="name")
         return paginate(rows, UserSerializer, query)
 
     @extend_schema(request=NewUserSerializer, responses={201: UserSerializer})
@@ -96,11 +97,12 @@ class UserView(ApiView):
     @extend_schema(responses=UserSerializer)
     def get(self, request: Request, user_id: UUID) -> Response:
         """Describe a user."""
-        return Response(UserSerializer(self.identity.users().get(pk=user_id)).data)
+        return Response(UserSerializer(self._described(user_id)).data)
 
     @extend_schema(request=UserChangeSerializer, responses=UserSerializer)
     def patch(self, request: Request, user_id: UUID) -> Response:
         """Replace a user's policies, or suspend or resume the user."""
+        self._described(user_id)
         user = users.update(self.identity, user_id, **self.body(UserChangeSerializer))
         return Response(UserSerializer(user).data)
 
@@ -109,3 +111,8 @@ class UserView(ApiView):
         """Delete a user with its keys, tokens and console accounts."""
         users.delete(self.identity, user_id)
         return Response(status=204)
+
+    def _described(self, user_id: UUID) -> AccountUser:
+        user = self.identity.users().get(pk=user_id)
+        denials.require_description(self.identity, user)
+        return user

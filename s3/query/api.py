@@ -11,7 +11,6 @@ from typing import Any
 from django.db import transaction
 
 from core import request_context
-from core.config import config
 from core.errors import (
     IDPCommunicationError,
     InvalidAction,
@@ -27,7 +26,7 @@ from s3.query.authentication import authenticate, usable
 from s3.query.wire import Parameters, Result
 from s3.wire import Call, Operation, Reply
 from tenants.callers import load_caller
-from tenants.iam.actors import Actor, lock_tenant
+from tenants.iam.actors import Actor, connection_keys, lock_tenant
 from tenants.iam.operations import Keys
 from tenants.principal import Caller
 
@@ -69,7 +68,7 @@ async def serve(call: Call, store: Store) -> Reply:
         context.operation = action
     for name in parameters.keys() & _UNSUPPORTED:
         raise OperationNotImplemented(f"{name} is not supported.")
-    keys = _request_keys(call)
+    keys = connection_keys(call.peer, call.secure, call.headers)
     if action == _WEB_IDENTITY:
         claims = await _verify(parameters["WebIdentityToken"])
         result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
@@ -122,18 +121,6 @@ async def _verify(token: str) -> Any:
 def _oidc() -> Any:
     # Gateways that see no web identity never load the JWT and HTTP libraries.
     return importlib.import_module("tenants.iam.oidc")
-
-
-def _request_keys(call: Call) -> Keys:
-    values = {
-        "aws:sourceip": call.peer,
-        "aws:securetransport": "true" if call.secure else "false",
-        "aws:useragent": call.headers.get("user-agent"),
-        "aws:referer": call.headers.get("referer"),
-        "aws:requestedregion": config().s3.region,
-        "aws:viaawsservice": "false",
-    }
-    return {key: [value] for key, value in values.items() if value}
 
 
 # `serve` authenticates, because the signature covers the body.

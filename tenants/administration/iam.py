@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from django.db.models import QuerySet
 
 from core import clock
+from tenants.administration import denials
 from tenants.iam import entities, permissions, policies, providers
 from tenants.iam.actors import Actor, change
-from tenants.iam.entities import Entity, Holder
+from tenants.iam.entities import Entity, Holder, noun
 from tenants.iam.models import IamGroup, IamRole, IamSession, ManagedPolicy, OidcProvider
+from tenants.iam.operations import Facts
 from tenants.models import Role, Tenant
 from tenants.roles import Identity
 
@@ -21,7 +24,7 @@ _COLUMNS = ("path", "tags", "description", "trust_policy", "max_session_s")
 
 def actor_for(by: Identity, tenant: Tenant) -> Actor:
     by.require(Role.TENANT_ADMIN)
-    return Actor(by.tenants().get(pk=tenant.pk), by.actor)
+    return denials.actor_of(by, by.tenants().get(pk=tenant.pk))
 
 
 def visible(by: Identity, model: type[Entity]) -> QuerySet[Any]:
@@ -41,9 +44,10 @@ def create(actor: Actor, /, model: type[Entity], **wanted: Any) -> Entity:
         return providers.create(actor, **wanted)
     if model is ManagedPolicy:
         return policies.create(actor, wanted.pop("name"), _text(wanted.pop("document")), **wanted)
-    required = {"trust_policy": _text(wanted.pop("trust_policy"))} if model is IamRole else {}
-    required["path"] = wanted.pop("path", "/")
-    return update(actor, entities.create(actor, model, wanted.pop("name"), **required), **wanted)
+    columns = {"path": "/"} | {name: wanted.pop(name) for name in _COLUMNS if name in wanted}
+    if model is IamRole:
+        columns["trust_policy"] = _text(columns["trust_policy"])
+    return update(actor, entities.create(actor, model, wanted.pop("name"), **columns), **wanted)
 
 
 @change
@@ -53,7 +57,7 @@ def update(actor: Actor, /, entity: Entity, **wanted: Any) -> Entity:
     columns = {name: wanted[name] for name in _COLUMNS if name in wanted}
     if isinstance(entity, IamRole) and "trust_policy" in columns:
         columns["trust_policy"] = _text(columns["trust_policy"], entity.trust_policy)
-    entities.update(actor, type(entity), entity.name, "Update", **columns)
+    _update_columns(actor, entity, columns)
     if isinstance(entity, OidcProvider):
         _update_provider(actor, entity, wanted)
     elif isinstance(entity, ManagedPolicy):
@@ -76,6 +80,36 @@ def delete(actor: Actor, entity: Entity) -> None:
         policies.delete(actor, entity.arn, with_versions=True)
     else:
         entities.delete(actor, type(entity), entity.name, force=True)
+
+
+def _update_columns(actor: Actor, entity: Entity, columns: Mapping[str, Any]) -> None:
+    """Each change needs the operation that makes it in IAM, and a move needs it on both ARNs."""
+    changes = {name: new for name, new in columns.items() if new != getattr(entity, name)}
+    for name, new in changes.items():
+        for operation, facts in _needs(entity, name, new):
+            actor.require(operation, entity.arn, facts)
+    entities.save_changes(actor, entity, changes)
+    if "path" in changes:
+        for operation, facts in _needs(entity, "path", changes["path"]):
+            actor.require(operation, entity.arn, facts)
+
+
+def _needs(entity: Entity, column: str, new: Any) -> Iterator[tuple[str, Facts]]:
+    kind, facts = noun(type(entity)), entities.facts_of(entity)
+    if column == "tags":
+        added = {key: value for key, value in new.items() if facts.resource_tags.get(key) != value}
+        if added:
+            yield f"Tag{kind}", replace(facts, request_tags=added)
+        if removed := _without(facts.resource_tags, new):
+            yield f"Untag{kind}", replace(facts, removed_tags=removed)
+    elif column == "trust_policy":
+        yield "UpdateAssumeRolePolicy", facts
+    elif isinstance(entity, ManagedPolicy):  # IAM cannot change its path or description
+        yield "CreatePolicyVersion", facts
+    else:
+        yield f"Update{kind}", facts
+        if column == "description":
+            yield "UpdateRoleDescription", facts
 
 
 def _update_permissions(actor: Actor, holder: Holder, wanted: Mapping[str, Any]) -> None:

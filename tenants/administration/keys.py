@@ -11,6 +11,7 @@ from django.db import transaction
 
 from core import clock
 from tenants import credentials, tokens
+from tenants.administration import denials
 from tenants.models import AccessKey, ApiToken, Role
 from tenants.roles import Identity
 from tenants.values import Issued
@@ -21,13 +22,16 @@ def create_key(
 ) -> Issued:
     by.require(Role.TENANT_USER)
     owner = by.find_user(tenant, user)
+    denials.require_new_credential(by, owner)
     tokens.check_expiry(expires_at)
     return credentials.issue_key(owner, by.actor, expires_at=by.limit_expiry(expires_at))
 
 
 @transaction.atomic
 def rotate_key(by: Identity, key_id: str, keep_s: float = 0) -> Issued:
-    issued = credentials.rotate(_key(by, key_id), by.actor, now=clock.now(), keep_s=keep_s)
+    key = _key(by, key_id, "UpdateAccessKey")
+    denials.require_new_credential(by, key.user)
+    issued = credentials.rotate(key.id, by.actor, now=clock.now(), keep_s=keep_s)
     if expires_at := by.limit_expiry(issued.expires_at):
         AccessKey.objects.filter(pk=issued.access_key).update(expires_at=expires_at)
     return replace(issued, expires_at=expires_at)
@@ -35,14 +39,14 @@ def rotate_key(by: Identity, key_id: str, keep_s: float = 0) -> Issued:
 
 def enable_key(by: Identity, key_id: str, enabled: bool) -> None:
     """Users can disable their keys, but cannot undo what an admin has disabled."""
-    key_id = _key(by, key_id)
+    key_id = _key(by, key_id, "UpdateAccessKey").id
     if enabled:
         by.require(Role.TENANT_ADMIN)
     credentials.enable(key_id, by.actor, enabled=enabled)
 
 
 def delete_key(by: Identity, key_id: str) -> None:
-    credentials.delete(_key(by, key_id), by.actor)
+    credentials.delete(_key(by, key_id, "DeleteAccessKey").id, by.actor)
 
 
 def create_token(
@@ -58,8 +62,10 @@ def create_token(
 ) -> tuple[ApiToken, str]:
     # This demands the scope admin on all buckets, so no new token can have more.
     by.require(role)
+    owner = by.find_user(tenant, user)
+    denials.require_new_credential(by, owner)
     return tokens.issue(
-        by.find_user(tenant, user),
+        owner,
         name,
         role=role,
         scopes=scopes,
@@ -71,9 +77,13 @@ def create_token(
 
 def revoke_token(by: Identity, token_id: UUID) -> None:
     by.require(Role.TENANT_USER)
-    tokens.revoke(by.tokens().get(pk=token_id), by.actor)
+    token = by.tokens().get(pk=token_id)
+    denials.require(by, token.user, "DeleteAccessKey")
+    tokens.revoke(token, by.actor)
 
 
-def _key(by: Identity, key_id: str) -> str:
+def _key(by: Identity, key_id: str, operation: str) -> AccessKey:
     by.require(Role.TENANT_USER)
-    return by.keys().get(pk=key_id).id
+    key = by.keys().get(pk=key_id)
+    denials.require(by, key.user, operation)
+    return key

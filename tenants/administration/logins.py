@@ -15,6 +15,7 @@ from core.errors import (
     ValidationError,
 )
 from tenants import audit
+from tenants.administration import denials
 from tenants.iam import linked_logins
 from tenants.models import ConsoleAccount, Role
 from tenants.roles import Identity
@@ -32,6 +33,7 @@ def create(
 ) -> ConsoleAccount:
     _require_grantable(by, role)
     linked = by.find_user(tenant, user)
+    denials.require_new_credential(by, linked, "CreateLoginProfile")
     login = User(username=User.normalize_username(username))
     try:
         login.clean_fields(exclude=["password"])
@@ -73,6 +75,9 @@ def update(
     """A new password ends the account's sessions."""
     account = by.console_accounts().get(pk=account_id)
     _require_grantable(by, role or account.role)
+    denials.require(by, account.user, "UpdateLoginProfile")
+    if password is not None or oidc_subject not in (None, "", account.oidc_subject):
+        denials.require_new_credential(by, account.user, "UpdateLoginProfile")
     login = account.login
     if password is not None:
         if login.is_staff or login.is_superuser:
@@ -106,6 +111,7 @@ def delete(by: Identity, account_id: UUID) -> None:
     """A user of the Django admin keeps the log-in and loses only the link."""
     by.require(Role.TENANT_ADMIN)
     account = by.console_accounts().get(pk=account_id)
+    denials.require(by, account.user, "DeleteLoginProfile")
     login = account.login
     (account if login.is_staff or login.is_superuser else login).delete()
     audit.record(by.actor, "console_account.delete", str(login), tenant_id=account.user.tenant_id)

@@ -14,8 +14,8 @@ from core.errors import (
     ValidationError,
 )
 from tenants import accounts, audit
-from tenants.administration import iam, logins
-from tenants.iam import principals
+from tenants.administration import denials, iam, logins
+from tenants.iam import entities, principals
 from tenants.iam.actors import lock_tenant
 from tenants.models import AccountUser, Role
 from tenants.policy.parser import validate_user_policy
@@ -29,8 +29,10 @@ def create(by: Identity, tenant: str | None, name: str, policy: Any) -> AccountU
     owner = by.acting_user(tenant).tenant
     accounts.check_name("user", name)
     _check_policy(policy)
+    user = AccountUser(tenant=owner, name=name, policy=policy)
+    denials.require(by, user, "CreateUser", *(["PutUserPolicy"] if policy["Statement"] else []))
     try:
-        user = AccountUser.objects.create(tenant=owner, name=name, policy=policy)
+        user.save(force_insert=True)
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already a user {name!r}.", field="name") from None
     audit.record(by.actor, "user.create", _subject(user), tenant_id=user.tenant_id, policy=policy)
@@ -45,6 +47,10 @@ def update(by: Identity, user_id: UUID, **changes: Any) -> AccountUser:
         # IAM's lock comes before the row's, as in every IAM service.
         lock_tenant(by.users().get(pk=user_id).tenant_id)
     user = _changeable(by, user_id)
+    if changes.get("policy", user.policy) != user.policy:
+        denials.require(by, user, "PutUserPolicy")
+    if changes.get("suspended", user.suspended) != user.suspended:
+        denials.require(by, user, "UpdateUser")
     if wanted:
         iam.update(iam.actor_for(by, user.tenant), user, **wanted)
     if "policy" in changes:
@@ -61,6 +67,8 @@ def delete(by: Identity, user_id: UUID) -> None:
     by.require(Role.TENANT_ADMIN)
     lock_tenant(by.users().get(pk=user_id).tenant_id)
     user = _changeable(by, user_id)
+    denials.require(by, user, "DeleteUser")
+    entities.require_emptying(iam.actor_for(by, user.tenant), user)
     principals.forget(user)
     for account in user.console_accounts.all():
         logins.delete(by, account.pk)

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import wraps
+from functools import cached_property, wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 from uuid import UUID
 
 from django.db import connection, transaction
 
 from core import clock
+from core.config import config
 from core.errors import AccessDenied
 from tenants import audit
+from tenants.callers import caller_for
 from tenants.iam.operations import OPERATIONS, Facts, Keys
-from tenants.models import Tenant
+from tenants.models import AccountUser, Tenant
 from tenants.policy.patterns import Context
 from tenants.policy.statements import Decision
 from tenants.principal import Caller
@@ -29,26 +31,38 @@ _OUT_OF_SESSION = Decision(False, "The session policy does not allow it.", "sess
 
 @dataclass(frozen=True)
 class Actor:
-    """Without a `caller` it is an administrator of the tenant, whom no policy restricts."""
+    """Without a `caller` it is an administrator of the tenant, who needs no Allow."""
 
     tenant: Tenant
     # Its name in the audit log.
     name: str
     caller: Caller | None = None
     request_keys: Keys = field(default_factory=dict)
+    # The user whose Deny statements restrict an administrator.
+    restricted: AccountUser | None = None
 
     @classmethod
     def of_caller(cls, caller: Caller, request_keys: Keys) -> Actor:
         name = caller.arn if caller.is_role else f"{caller.account_id}/{caller.user_name}"
         return cls(Tenant.objects.get(pk=caller.tenant_id), name, caller, request_keys)
 
+    @cached_property
+    def _principal(self) -> Caller | None:
+        """Read at the first check: under a change's lock, and before it edits any policy."""
+        if self.restricted is None:
+            return self.caller
+        user = AccountUser.objects.select_related("tenant").filter(pk=self.restricted.pk).first()
+        if user is None:
+            raise AccessDenied("The user has been deleted.")
+        return caller_for(user)
+
     def context(self, keys: Keys | None = None) -> Context:
-        own = self.caller.condition_keys if self.caller else {}
+        own = self._principal.condition_keys if self._principal else {}
         return context_of({**self.request_keys, **own, **(keys or {})})
 
     def decide(self, action: str, resource: str, keys: Keys | None = None) -> Decision:
         """What the caller's own policies say."""
-        caller, context = self.caller, self.context(keys)
+        caller, context = self._principal, self.context(keys)
         if caller is None or caller.is_root:
             return _ROOT
         limit = caller.session.policy if caller.session else None
@@ -58,7 +72,7 @@ class Actor:
 
     def require(self, operation: str, resource: str = "*", facts: Facts = _NO_FACTS) -> None:
         """Raise unless it may call the IAM operation, such as `CreateUser`."""
-        caller = self.caller
+        caller = self._principal
         if caller is None:
             return
         if caller.session is not None and not caller.is_role:
@@ -66,14 +80,38 @@ class Actor:
         row = OPERATIONS[operation]
         keys = {**row.condition_keys(facts), "aws:resourceaccount": [self.tenant.account_id]}
         for action in row.actions(facts):
-            if not self.decide(action, resource, keys).allowed:
+            decision = self.decide(action, resource, keys)
+            if decision.is_explicit_deny if self.restricted else not decision.allowed:
                 raise AccessDenied(f"{caller.arn} is not authorized to perform {action}.")
+
+    def may_be_denied(self, operations: Iterable[str]) -> bool:
+        """Whether a Deny names one of the operations, for whatever resource and condition."""
+        caller = self._principal
+        return caller is not None and any(
+            not statement.decision.allowed
+            for operation in operations
+            for action in OPERATIONS[operation].actions(_NO_FACTS)
+            for statement in caller.iam_policy.statements_for(action)
+        )
 
     def record(self, action: str, entity: Any, /, **detail: Any) -> None:
         """Add an audit entry such as `role.create`."""
         subject = f"{self.tenant.account_id}/{entity.name}"
         kind = entity.KIND.replace("-", "_")
         audit.record(self.name, f"{kind}.{action}", subject, tenant_id=self.tenant.id, **detail)
+
+
+def connection_keys(peer: str, is_secure: bool, headers: Mapping[str, str]) -> Keys:
+    """The condition keys of a request's connection. `headers` has lower-case names."""
+    values = {
+        "aws:sourceip": peer,
+        "aws:securetransport": "true" if is_secure else "false",
+        "aws:useragent": headers.get("user-agent"),
+        "aws:referer": headers.get("referer"),
+        "aws:requestedregion": config().s3.region,
+        "aws:viaawsservice": "false",
+    }
+    return {key: [value] for key, value in values.items() if value}
 
 
 def context_of(keys: Keys) -> Context:

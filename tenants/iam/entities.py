@@ -108,9 +108,17 @@ def create(actor: Actor, /, model: type[E], name: str, **fields: Any) -> E:
 def update(actor: Actor, model: type[E], name: str, operation: str, /, **changes: Any) -> E:
     """Set fields of the model. Moving or renaming needs the permission on both ARNs."""
     entity = find(actor, model, name, operation)
-    old_arn = entity.arn
     if "name" in changes:
         limits.check_name(model.KIND, changes["name"])
+    save_changes(actor, entity, changes, operation)
+    return entity
+
+
+def save_changes(
+    actor: Actor, entity: Entity, changes: Mapping[str, Any], operation: str | None = None
+) -> None:
+    """Part of a `change` that is authorized. `operation` is required on the changed entity too."""
+    old_arn = entity.arn
     changes = {key: new for key, new in _checked(changes).items() if new != getattr(entity, key)}
     if isinstance(entity, IamRole) and "trust_policy" in changes:
         _check_principals(changes["trust_policy"], entity)
@@ -118,13 +126,13 @@ def update(actor: Actor, model: type[E], name: str, operation: str, /, **changes
         actor.record("change", entity, **changes)
         for key, value in changes.items():
             setattr(entity, key, value)
-        actor.require(operation, entity.arn, facts_of(entity))
+        if operation is not None:
+            actor.require(operation, entity.arn, facts_of(entity))
         if "tags" in changes and isinstance(entity, Principal):
             limits.check_distinct_tags(entity.tags)
         _save_named(entity, list(changes))
         if isinstance(entity, Principal):
             principals.follow_move(old_arn, entity)
-    return entity
 
 
 @change
@@ -151,12 +159,30 @@ def delete(actor: Actor, model: type[Entity], name: str, *, force: bool = False)
     entity = find(actor, model, name, f"Delete{noun(model)}")
     if isinstance(entity, Holder) and not force and (left := _dependents(entity)):
         raise DeleteConflict(f"Remove the {model.KIND}'s {' and '.join(left)} first.")
+    if isinstance(entity, Holder) and force:
+        require_emptying(actor, entity)
     if isinstance(entity, IamGroup):
         touch(members(entity))
     if isinstance(entity, Principal):
         principals.forget(entity)
     actor.record("delete", entity)
     entity.delete()
+
+
+def require_emptying(actor: Actor, holder: Holder) -> None:
+    """Raise unless the actor may remove all that belongs to a holder, and goes with it."""
+    kind, facts = noun(type(holder)), facts_of(holder)
+    if holder.inline_policies:
+        actor.require(f"Delete{kind}Policy", holder.arn, facts)
+    for arn in holder.attached_policies:
+        actor.require(f"Detach{kind}Policy", holder.arn, facts_of(holder, policy_arn=arn))
+    if isinstance(holder, IamGroup) and holder.memberships.exists():
+        actor.require("RemoveUserFromGroup", holder.arn)
+    if isinstance(holder, AccountUser):
+        for group in rows(actor.tenant, IamGroup).filter(memberships__user=holder):
+            actor.require("RemoveUserFromGroup", group.arn)
+        if holder.keys.exists() or holder.tokens.filter(revoked=False).exists():
+            actor.require("DeleteAccessKey", holder.arn, facts)
 
 
 def members(group: IamGroup) -> QuerySet[AccountUser]:

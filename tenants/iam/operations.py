@@ -108,6 +108,8 @@ OPERATIONS: dict[str, Operation] = {
         ListSigningCertificates ListServiceSpecificCredentials""",
         *_PRINCIPAL_TAGS,
     ),
+    # Only REST has their equivalents: console accounts, and `explain`.
+    **_iam("CreateLoginProfile UpdateLoginProfile SimulatePrincipalPolicy", *_PRINCIPAL_TAGS),
     # Groups
     **_iam("AttachGroupPolicy DetachGroupPolicy", "iam:policyarn"),
     **_iam(

@@ -60,6 +60,7 @@ def add_version(
     """With `drop_oldest`, the oldest version makes room if the policy is at its limit."""
     policy = find(actor, arn, "CreatePolicyVersion")
     if drop_oldest and len(policy.versions) == limits.POLICY_VERSIONS:
+        find(actor, arn, "DeletePolicyVersion")
         spare = policy.versions.keys() - {policy.default_version}
         del policy.versions[min(spare, key=lambda version: int(version[1:]))]
     limits.check_count("versions of a policy", len(policy.versions) + 1, limits.POLICY_VERSIONS)
@@ -96,6 +97,8 @@ def delete(actor: Actor, arn: str, *, with_versions: bool = False) -> None:
         raise DeleteConflict("Detach the policy from its users, groups and roles first.")
     if len(policy.versions) > 1 and not with_versions:
         raise DeleteConflict("Delete the policy's other versions first.")
+    if len(policy.versions) > 1:
+        find(actor, arn, "DeletePolicyVersion")
     for role in _limited_roles(actor.tenant, arn):
         # They would otherwise lose its Deny statements, or gain a later policy of the same name.
         role.sessions.filter(policy_arns__contains=[arn]).delete()

@@ -140,8 +140,13 @@ def assume_role_with_web_identity(
 @change
 def revoke(actor: Actor, session_id: str) -> None:
     """End a session and those that were obtained with it. For administrators."""
-    if not IamSession.objects.filter(pk=session_id, user__tenant=actor.tenant).delete()[0]:
+    session = IamSession.objects.filter(pk=session_id, user__tenant=actor.tenant).first()
+    if session is None:
         raise NoSuchEntity(f"There is no session {session_id!r}.")
+    holder = session.role or session.user
+    operation = "PutRolePolicy" if session.role else "UpdateAccessKey"
+    actor.require(operation, holder.arn, entities.facts_of(holder))
+    session.delete()
     audit.record(actor.name, "session.revoke", session_id, tenant_id=actor.tenant.id)
 
 

@@ -163,8 +163,9 @@ def account(site):
 def test_the_table_the_api_and_these_tests_have_the_same_operations():
     served = {*ACTIONS["iam"], *ACTIONS["sts"], "AssumeRoleWithWebIdentity"}
     tested = {*ON_ENTITY, *ON_ACCOUNT, *(f"Create{kind}" for kind in RESOURCE_KEYS)}
+    only_in_rest = {"CreateLoginProfile", "UpdateLoginProfile", "SimulatePrincipalPolicy"}
 
-    assert served == OPERATIONS.keys()
+    assert served == OPERATIONS.keys() - only_in_rest
     assert tested == ACTIONS["iam"].keys()
 
 

@@ -13,6 +13,7 @@ from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.values.client import Client
+from tenants.administration import denials
 from tenants.callers import caller_for
 from tenants.models import AccountUser, Role
 from tenants.policy.statements import Decision
@@ -39,6 +40,8 @@ def explain(
     It reveals policies, ACLs and tags, so it needs an admin of the bucket's tenant.
     """
     by.require(Role.TENANT_ADMIN, change=False)
+    if user is not None:
+        denials.require(by, user, "SimulatePrincipalPolicy")
     known = _ACTIONS.get(action.lower().removeprefix("s3:"))
     if known is None:
         raise InvalidArgument(f"Unknown action {action!r}.", field="action")
