@@ -2,6 +2,7 @@
 
 import re
 from datetime import date
+from typing import Any
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
 from core.errors import InvalidArgument, MalformedXML
@@ -43,7 +44,7 @@ def _parsed_rule(node: Node, minimum: str | None) -> LifecycleRule:
     expiration = section(node, "Expiration", "Days", "Date", _MARKERS)
     noncurrent = section(node, _NONCURRENT_EXPIRATION, "NoncurrentDays", _NEWER)
     outer = node.child("Filter")
-    form = {
+    form: dict[str, Any] = {
         "has_filter_element": outer is not None,
         "has_and_element": outer is not None and outer.child("And") is not None,
     }
