@@ -10,10 +10,17 @@ from uuid import UUID
 from django.db import transaction
 
 from buckets.configuration.replication import PENDING, REPLICA, ReplicationConfiguration
+from buckets.values import BucketView
+from core.errors import AccessDenied
+from core.io import bridge
+from objects import blocking
+from objects.models import Version
 from objstore_django import statements
-from replication import backlog, inventory
+from replication import backlog, inventory, source_access
+from replication.changes import Change
 from replication.inventory import Entry, Report
 from replication.models import Link, Selection, Transfer
+from replication.principal import Principal
 from replication.targets.base import Target
 
 KEYS_PER_STEP = 200
@@ -36,6 +43,7 @@ class Comparison:
 
     A version is expected there if the rules selected it for the link, or with `everything` if they
     match it now. Nothing is ever deleted: what only the destination has is reported as `extra`.
+    A version that the rules did not select is not queued if the `requester` may not replicate it.
     """
 
     def __init__(
@@ -46,7 +54,9 @@ class Comparison:
         report: Report,
         mode: str,
         everything: bool,
+        requester: Principal | None = None,
     ) -> None:
+        self._requester = requester
         self._link, self._rules, self._target = link, rules, target
         self._report, self._mode, self._everything = report, mode, everything
         self._needed: dict[Entry, str] = {}
@@ -66,6 +76,7 @@ class Comparison:
             for _, ours, theirs in step:
                 compare(ours, theirs)
             if self._mode == "repair":
+                self._drop_denied()
                 self._queue()
             self._needed.clear()
             yield step[-1][0]
@@ -150,6 +161,23 @@ class Comparison:
         self._report.add(problem, key=entry.key, version=entry.id.replace("-", ""))
         if action:
             self._needed[entry] = action
+
+    def _drop_denied(self) -> None:
+        link, requester = self._link, self._requester
+        if requester is None:
+            return
+        requester.refresh()
+        unselected = {UUID(one.id): one for one in self._needed if one.id not in self._selected}
+        store, bucket = blocking.store(), BucketView.of(link.bucket)
+        for version in Version.objects.filter(id__in=unselected):
+            entry = unselected[version.id]
+            transfer = Transfer(key=entry.key, action=self._needed[entry])
+            change = Change(store, bucket, link.destination, transfer, version)
+            try:
+                bridge.run(source_access.authorize(requester, change))
+            except AccessDenied:
+                del self._needed[entry]
+                self._found("denied", entry)
 
     @transaction.atomic
     def _queue(self) -> None:

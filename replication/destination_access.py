@@ -42,6 +42,8 @@ class Writer:
     found: Found
     client: Client
     is_import: bool = False
+    # See `replication.principal.is_author`.
+    is_author: bool = False
 
     @property
     def bucket(self) -> BucketView:
@@ -58,6 +60,9 @@ async def authorize(
     """
     if manifest.action == "delete":
         wanted = [Permission("s3:ReplicateDelete"), *unless_denied("s3:DeleteObjectVersion")]
+        old, _ = await _existing(store, writer.bucket, key, manifest)
+        keys = {"s3:versionid": old.wire_id if old else manifest.identity.hex}
+        wanted = [replace(one, overrides=keys) for one in wanted]
         permissions.require(writer.found, writer.client, key, wanted)
         return None
     old, is_newer = await _existing(store, writer.bucket, key, manifest)
@@ -73,7 +78,7 @@ async def authorize(
         if old is None:
             wanted += _for_new(writer, draft)
         elif is_newer:
-            wanted += _for_amendment(writer.bucket, old, draft)
+            wanted += _for_amendment(writer, old, draft)
         parameters = replace(
             Parameters.of_draft(draft),
             lock=lock,
@@ -91,7 +96,7 @@ async def _existing(
     store: Store, bucket: BucketView, key: str, manifest: Manifest
 ) -> tuple[VersionView | None, bool]:
     """The version that the manifest can change, and whether its tags and ACL would be replaced."""
-    if manifest.amended_at is None and manifest.lock is None:
+    if manifest.action != "delete" and manifest.amended_at is None and manifest.lock is None:
         return None, False
     given = {"bucket": bucket.id, "key": key, "identity": manifest.identity}
     row = await store.lanes.fetch_one(MISC, _EXISTING, given | {"amended_at": manifest.amended_at})
@@ -103,10 +108,10 @@ async def _existing(
     return (version, is_newer) if version and version.id == version_id else (None, False)
 
 
-def _main_action(writer: Writer, of_replica: str, of_import: str) -> list[Permission]:
+def _main_action(writer: Writer, of_replica: str, of_client: str) -> list[Permission]:
     if writer.is_import:
-        return [Permission(of_import), *unless_denied(of_replica)]
-    return [Permission(of_replica)]
+        return [Permission(of_client), *unless_denied(of_replica)]
+    return [Permission(of_replica), *(unless_denied(of_client) if writer.is_author else ())]
 
 
 def _for_lock(lock: Lock) -> Iterator[Permission]:
@@ -121,6 +126,8 @@ def _for_new(writer: Writer, draft: Draft) -> Iterator[Permission]:
         yield from unless_denied("s3:ReplicateTags")
         if writer.is_import:
             yield Permission("s3:PutObjectTagging")
+        elif writer.is_author:
+            yield from unless_denied("s3:PutObjectTagging")
     if _shared(writer.bucket, draft.acl):
         yield from unless_denied("s3:PutObjectAcl", "s3:PutObjectVersionAcl")
     caller = writer.found.caller
@@ -128,17 +135,19 @@ def _for_new(writer: Writer, draft: Draft) -> Iterator[Permission]:
         yield OWNER_OVERRIDE
 
 
-def _for_amendment(bucket: BucketView, old: VersionView, draft: Draft) -> Iterator[Permission]:
+def _for_amendment(writer: Writer, old: VersionView, draft: Draft) -> Iterator[Permission]:
     """`s3:ReplicateObject` alone neither opens a version to others nor edits the bucket's own."""
-    is_own = old.replication != REPLICA
+    bucket, is_own = writer.bucket, old.replication != REPLICA
     if draft.tags != old.tags:
         yield Permission("s3:ReplicateTags", needs_allow=is_own)
-        if is_own:
+        if is_own or writer.is_author:
             yield from unless_denied("s3:PutObjectTagging", "s3:PutObjectVersionTagging")
     is_widened = bool(_shared(bucket, draft.acl) - _shared(bucket, old.acl))
     if is_widened or (is_own and _grants(draft.acl) != _grants(old.acl)):
         yield Permission("s3:PutObjectVersionAcl")
         yield from unless_denied("s3:PutObjectAcl")
+    elif writer.is_author and _grants(draft.acl) != _grants(old.acl):
+        yield from unless_denied("s3:PutObjectAcl", "s3:PutObjectVersionAcl")
 
 
 def _grants(acl: str | None) -> set[Grant]:

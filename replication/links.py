@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import BooleanField, Count, ExpressionWrapper, F, Min, Q, QuerySet, Sum
@@ -53,9 +54,16 @@ async def verify_bucket(
     """`verify` each of the bucket's links."""
     found, bucket = await authorize_listing(store, who, "VerifyReplication", bucket_name)
 
+    # The rules' principal may be able to read older objects that the caller may not.
+    caller = found.caller
+    is_restricted = repair and everything and caller is not None and not caller.is_root
+    user_id = caller.user_id if caller and is_restricted else None
+
     def queue() -> list[Job]:
         return [
-            verify(link, repair=repair, everything=everything, actor=actor_of(found))
+            verify(
+                link, repair=repair, everything=everything, actor=actor_of(found), user_id=user_id
+            )
             for link in all_links().filter(bucket_id=bucket.id)
         ]
 
@@ -81,10 +89,21 @@ def local_destination(bucket: BucketView, arn: str) -> BucketView:
     return BucketView.of(row)
 
 
-def verify(link: Link, *, repair: bool = False, everything: bool = False, actor: str) -> Job:
-    """Queue a comparison of both sides. `everything` includes replicas and older objects."""
+def verify(
+    link: Link,
+    *,
+    repair: bool = False,
+    everything: bool = False,
+    actor: str,
+    user_id: UUID | None = None,
+) -> Job:
+    """Queue a comparison of both sides. `everything` includes replicas and older objects.
+
+    Of those, a repair sends only what the user `user_id` may replicate, if one is given.
+    """
     with transaction.atomic():
         subject = f"{link.id}:{'repair' if repair else 'compare'}{':all' if everything else ''}"
+        subject += f":{user_id}" if user_id else ""
         enqueue(REPLICATION_VERIFY, subject)
         audit.record(
             actor,

@@ -24,6 +24,14 @@ def delegation_of(bucket: BucketView) -> Delegation:
     return (rules and rules.run_as) or delegating.of_root(bucket.tenant_id)
 
 
+def is_author(delegation: Delegation, caller: Caller | None) -> bool:
+    """Whether rules run as a user or session that saved them, not as a passed role or the tenant.
+
+    An author must not write through its rules what it is denied to write itself.
+    """
+    return delegation.passed_for is None and not (caller and caller.is_root)
+
+
 class Principal:
     """The job's thread loads it, and the transfers in flight use what was loaded last."""
 
@@ -47,6 +55,10 @@ class Principal:
         if isinstance(loaded, str):
             raise AccessDenied(f"{loaded} Save the replication rules again to resume.")
         return loaded
+
+    @property
+    def is_author(self) -> bool:
+        return is_author(self._delegation, self.caller)
 
     async def look_up(
         self, store: Store, bucket: BucketView, key: str | None = None, version: str | None = None

@@ -19,7 +19,8 @@ from objects.values.client import Client
 from replication import backlog, claims, links, permissions, source_access
 from replication.destination_access import OWNER_OVERRIDE
 from replication.models import Link
-from replication.permissions import INTERNAL, Permission
+from replication.permissions import INTERNAL, Permission, unless_denied
+from replication.principal import is_author
 from tenants.delegation import Delegation
 from tenants.iam import delegating
 from tenants.iam.actors import connection_keys
@@ -78,7 +79,7 @@ def _replace(
             bucket_changes.unconfigure(found, ReplicationConfiguration)
         else:
             run_as = _delegation(found.caller, client, bucket, rules.role)
-            _check(delegating.load(run_as), bucket, rules)
+            _check(run_as, bucket, rules)
             backlog.start()
             bucket_changes.configure(found, replace(rules, run_as=run_as))
         wanted = rules.destinations if rules else set()
@@ -106,8 +107,9 @@ def _delegation(
     return delegating.pass_role(caller, role, ARN_PREFIX + bucket.name, keys, _SESSION_NAME)
 
 
-def _check(principal: Caller | None, bucket: BucketView, rules: ReplicationConfiguration) -> None:
+def _check(run_as: Delegation, bucket: BucketView, rules: ReplicationConfiguration) -> None:
     """Refuse rules that cannot work. Each object is authorized later, when it is sent."""
+    principal = delegating.load(run_as)
     targets = {
         arn: links.local_destination(bucket, arn)
         for arn in sorted(rules.destinations)
@@ -125,6 +127,9 @@ def _check(principal: Caller | None, bucket: BucketView, rules: ReplicationConfi
         if rule.account not in (None, target.account_id):
             raise InvalidArgument(f"{target.name} belongs to the account {target.account_id}.")
         wanted = _at_destination(bucket, rule)
+        if is_author(run_as, principal):
+            wanted += unless_denied("s3:PutObject")
+            wanted += unless_denied("s3:DeleteObject") if rule.delete_markers else []
         permissions.require_for_prefix(principal, INTERNAL, target, prefix, wanted)
     if bucket.versioning != ENABLED:
         raise InvalidRequest("Versioning must be enabled on a bucket to replicate it.")

@@ -25,4 +25,5 @@ class Delegation:
     session_name: str | None = None
     session_policy: str = ""
     session_policy_arns: Sequence[str] = ()
+    session_policy_ids: Sequence[str] = ()
     claims: Mapping[str, Sequence[str]] = field(default_factory=dict)

@@ -56,6 +56,7 @@ class LocalTarget(IdentityTarget):
 
     async def _writer(self) -> Writer:
         try:
-            return Writer(await self._principal.look_up(self._store, self._bucket), INTERNAL)
+            found = await self._principal.look_up(self._store, self._bucket)
         except NoSuchBucket:
             raise Down("The destination bucket was deleted.") from None
+        return Writer(found, INTERNAL, is_author=self._principal.is_author)

@@ -14,7 +14,7 @@ from core.errors import AccessDenied, InvalidRequest
 from objstore_django import statements
 from tenants.callers import caller_for
 from tenants.delegation import Delegation
-from tenants.iam import entities
+from tenants.iam import entities, policies
 from tenants.iam.actors import Actor, context_of
 from tenants.iam.compiled import session_policy, with_iam
 from tenants.iam.models import IamRole, IamSession, iam_arn
@@ -48,6 +48,7 @@ def of_caller(caller: Caller | None) -> Delegation:
         session_name=caller.session.name,
         session_policy=row.policy,
         session_policy_arns=row.policy_arns,
+        session_policy_ids=_policy_ids(row.user.tenant, row.policy_arns),
         claims={name: list(values) for name, values in caller.session.claims.items()},
     )
 
@@ -103,6 +104,7 @@ def load(delegation: Delegation) -> Caller | None:
     """The principal with its present policies, for the evaluator; None if it is anonymous.
 
     `AccessDenied` if it has been deleted, or is a passed role that no longer trusts the service.
+    Also if a managed policy that restricted its session is gone.
     """
     if delegation.role_id is not None:
         caller = _role_caller(delegation)
@@ -134,7 +136,7 @@ def arn_of(delegation: Delegation) -> str:
 def _trusts_service(role: IamRole, resource: str) -> bool:
     keys = {"aws:sourceaccount": [role.tenant.account_id], "aws:sourcearn": [resource]}
     names = (f"Service:{SERVICE}", EVERYONE)
-    trust = parse_trust_policy(role.trust_policy)
+    trust = parse_trust_policy(role.trust_policy, is_stored=True)
     return trust.decide("sts:AssumeRole", "*", context_of(keys), names).allowed
 
 
@@ -145,6 +147,9 @@ def _role_caller(delegation: Delegation) -> Caller:
     if delegation.passed_for is not None and not _trusts_service(role, delegation.passed_for):
         raise AccessDenied(f"The role {role.name} no longer trusts {SERVICE}.")
     tenant, limits = role.tenant, delegation.session_policy_arns
+    # Without one of them it would lose its Deny statements, or gain those of a namesake.
+    if _policy_ids(tenant, limits) != list(delegation.session_policy_ids):
+        raise AccessDenied("A managed policy of the session has been deleted.")
     session = Session(
         access_key="",
         token_digest="",
@@ -173,6 +178,12 @@ def _role_caller(delegation: Delegation) -> Caller:
     holder = (f"role {role.name}", role.inline_policies, _managed(tenant, role.attached_policies))
     details: Mapping[str, Any] = {"path": role.path, "tags": role.tags, "holders": [holder]}
     return Caller(**with_iam(fields, json.dumps(details), keyring()))
+
+
+def _policy_ids(tenant: Tenant, arns: Sequence[str]) -> list[str]:
+    """Of those that exist and are not built in."""
+    found = (policies.lookup(tenant, arn) for arn in arns)
+    return [str(policy.id) for policy in found if policy and not policy.is_built_in]
 
 
 def _managed(tenant: Tenant, arns: Sequence[str]) -> list[list[Any]]:

@@ -19,14 +19,14 @@ from tenants.policy.parser import parse_identity_policy
 
 def resolve(tenant: Tenant, arn: str) -> ManagedPolicy:
     """A built-in policy, or one of the tenant's."""
-    policy = _lookup(tenant, arn)
+    policy = lookup(tenant, arn)
     if policy is None:
         raise NoSuchEntity(f"There is no policy {arn[:256]!r}.")
     return policy
 
 
 def find(actor: Actor, arn: str, operation: str, **asked: Any) -> ManagedPolicy:
-    actor.require(operation, arn, entities.facts_of(_lookup(actor.tenant, arn), **asked))
+    actor.require(operation, arn, entities.facts_of(lookup(actor.tenant, arn), **asked))
     policy = resolve(actor.tenant, arn)
     if policy.is_built_in and not operation.startswith(("Get", "List")):
         raise AccessDenied("A built-in policy cannot be changed.")
@@ -111,7 +111,8 @@ def version(policy: ManagedPolicy, version_id: str) -> dict[str, str]:
     return dict(policy.versions[version_id])
 
 
-def _lookup(tenant: Tenant, arn: str) -> ManagedPolicy | None:
+def lookup(tenant: Tenant, arn: str) -> ManagedPolicy | None:
+    """`resolve`, with None for a policy that does not exist."""
     policy = BUILT_IN.get(arn) or entities.lookup(tenant, ManagedPolicy, arn.rpartition("/")[2])
     return policy if policy is not None and policy.arn == arn else None
 

@@ -64,6 +64,7 @@ class Condition:
         ):
             raise ValueError(f"unknown condition operator {name!r}")
         self._key = normalize_key(key)
+        self._is_tag = self._key.partition("/")[0].endswith("tag")
         self._values = values
         self._test = _compile(self._operator, values, variables)
         if self._key == kms_keys.CONDITION_KEY and self._operator in _STRINGS:
@@ -72,7 +73,7 @@ class Condition:
                 test(spelling, context) for spelling in kms_keys.spellings(value)
             )
 
-    def holds(self, context: Context) -> bool:
+    def holds(self, context: Context, *, is_deny: bool = False) -> bool:
         actual = context(self._key)
         if self._operator == "Null":
             if isinstance(actual, Inherited):
@@ -82,6 +83,8 @@ class Condition:
         if not actual and self._if_exists:
             return True
         results = [self._test(value, context) != self._negated for value in actual]
+        if is_deny and self._is_tag and len(results) > 1:
+            return any(results)  # a second spelling of a tag's name must not lift a Deny
         if self._quantifier == "ForAllValues" or (self._negated and not self._quantifier):
             return all(results)
         return any(results)

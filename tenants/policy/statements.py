@@ -55,7 +55,7 @@ class Statement:
             return self.decision.allowed
         for condition in self.conditions:
             try:
-                if not condition.holds(context):
+                if not condition.holds(context, is_deny=not self.decision.allowed):
                     return False
             except Undecided:
                 if not self.decision.allowed:

@@ -111,7 +111,9 @@ def normalize_key(key: str) -> str:
         name, slash, tag = lowered.partition("/")
         is_known = name + slash in _KEYS and bool(tag) == bool(slash)
     else:
-        is_known = _KEY.fullmatch(lowered) is not None
+        # Stored policies may name a claim of a provider that is spelled in any way.
+        provider, _, claim = lowered.rpartition(":")
+        is_known = bool(_KEY.fullmatch(lowered) or (provider and claim in CLAIMS))
     if not is_known:
         raise ValueError(f"unknown condition key {key!r}")
     return lowered

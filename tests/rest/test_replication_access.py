@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 from datetime import timedelta
 from uuid import UUID
 
@@ -13,15 +14,25 @@ from core import clock
 from core.names import new_id
 from replication import destination_access
 from replication.manifest import DIGEST_HEADER
-from replication.models import Link
-from tenants.models import AccessKey, AccountUser
+from replication.models import Link, Transfer
+from tenants.models import AccessKey, AccountUser, Tenant
 from tests.rest.aws import Aws, allow, document, trust
 from tests.rest.boto import boto_client, refused
 from tests.rest.logins import logged_in
-from tests.rest.replicating import DELETES, link, own_remote, run, shrink_pieces, versions
+from tests.rest.replicating import (
+    DELETES,
+    link,
+    own_remote,
+    run,
+    run_until,
+    shrink_pieces,
+    versions,
+)
 from tests.support.commands import run_json
 from tests.support.front import serving, to_site
+from workers.handlers.replicas.replicate import replicate
 
+PIECE = 1 << 20
 SERVICE = trust("s3.amazonaws.com", kind="Service")
 REPLICATE = ["s3:GetObjectVersionForReplication", "s3:Replicate*"]
 TAGGED = {"TagSet": [{"Key": "class", "Value": "open"}]}
@@ -325,6 +336,103 @@ def test_rules_run_as_a_role_that_the_author_may_pass(api, s3, versioned, target
     assert "no longer trusts" in failures(api, versioned)["b"]
 
 
+def test_a_trust_policy_that_a_move_makes_too_long_keeps_the_rules_running(
+    api, s3, versioned, target
+):
+    root = Aws.of(api)
+    principal = {"Service": "s3.amazonaws.com", "AWS": [root.new_user("ann").arn] * 100}
+    policy = document({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": principal})
+    save(s3, versioned, target, root.new_role("copy", policy, allow(REPLICATE)))
+    root.iam.update_user(UserName="ann", NewPath=f"/{'a' * 400}/")
+    write(s3, versioned, "a")
+    run(versioned)
+    assert keys(target) == ["a"]
+
+
+@pytest.mark.parametrize("is_created_again", [False, True])
+def test_deleting_a_managed_session_policy_does_not_widen_the_rules(
+    api, s3, versioned, target, is_created_again
+):
+    root, everything = Aws.of(api), document(allow("s3:*"))
+    text = document(deny("s3:GetObject", f"{versioned}/secret"))
+    limit = root.iam.create_policy(PolicyName="limit", PolicyDocument=text)["Policy"]["Arn"]
+    role = root.new_role("admin", trust(api.tenant.account_id), allow("s3:*"))
+    save(root.assume(role, Policy=everything, PolicyArns=[{"arn": limit}]).s3, versioned, target)
+    write(s3, versioned, "a", "secret")
+    run(versioned)
+
+    root.iam.delete_policy(PolicyArn=limit)
+    if is_created_again:
+        root.iam.create_policy(PolicyName="limit", PolicyDocument=everything)
+    run(versioned)
+    assert keys(target) == ["a"]
+    assert "session has been deleted" in failures(api, versioned)["secret"]
+
+
+def test_an_author_cannot_write_through_its_rules_what_it_is_denied(api, s3, versioned, target):
+    denied = {
+        "new": "s3:PutObject",
+        "new-tagged": "s3:PutObjectTagging",
+        "hidden": "s3:DeleteObject",
+        "retagged": "s3:PutObjectVersionTagging",
+        "closed": "s3:PutObjectAcl",
+    }
+    link(api.new_user(allow("s3:*")), versioned, (target, DELETES))
+    write(s3, versioned, "hidden", "retagged", "closed", ACL="public-read")
+    run(versioned)
+    set_policy(s3, target, *(deny(action, f"{target}/{key}") for key, action in denied.items()))
+    write(s3, versioned, "new", "new-tagged", "other", Tagging="a=b")
+    s3.delete_object(Bucket=versioned, Key="hidden")
+    s3.put_object_tagging(Bucket=versioned, Key="retagged", Tagging=TAGGED)
+    s3.put_object_acl(Bucket=versioned, Key="closed", ACL="private")
+    run(versioned)
+    assert failures(api, versioned).keys() == denied.keys()
+    assert keys(target) == ["closed", "hidden", "other", "retagged"]
+
+
+@pytest.mark.parametrize("passes_role", [False, True])
+def test_only_a_role_or_the_tenant_replicates_to_a_bucket_that_is_read_only(
+    api, s3, versioned, target, passes_role
+):
+    set_policy(s3, target, deny(["s3:PutObject", "s3:DeleteObject"], f"{target}/*"))
+    link(api.new_user(allow("s3:*")), versioned, (target, {}), expect=403)
+    role = Aws.of(api).new_role("copy", SERVICE, allow(REPLICATE)) if passes_role else ""
+    save(s3, versioned, target, role, DeleteMarkerReplication={"Status": "Enabled"})
+    write(s3, versioned, "a")
+    s3.delete_object(Bucket=versioned, Key="a")
+    run(versioned)
+    assert keys(target) == ["a", "a"]
+
+
+def test_a_repair_sends_no_older_object_that_its_requester_is_denied(api, s3, versioned, target):
+    write(s3, versioned, "old", "secret/old")
+    link(api, versioned, (target, {}))
+    user = api.new_user(allow("s3:*"), deny("s3:GetObject", f"{versioned}/secret/*"))
+    path, everything = f"buckets/{versioned}/replication", {"repair": True, "everything": True}
+    user.post(f"{path}/verify", everything, expect=202)
+    run(versioned)
+    assert keys(target) == ["old"]
+    assert user.get(f"{path}/status").json()["results"][0]["report"]["problems"]["denied"] == 1
+
+    api.post(f"{path}/verify", everything, expect=202)
+    run(versioned)
+    assert keys(target) == ["old", "secret/old"]
+
+
+def test_a_deny_of_deleting_one_version_protects_that_replica(
+    api, s3, versioned, destination, target
+):
+    link(api, versioned, (destination, DELETES))
+    ids = {key: write(s3, versioned, key) for key in ("kept", "gone")}
+    run(versioned)
+    kept = {"StringEquals": {"s3:VersionId": versions(target).get(key="kept").id.hex}}
+    set_policy(s3, target, deny("s3:DeleteObjectVersion", f"{target}/*", Condition=kept))
+    for key, version_id in ids.items():
+        s3.delete_object(Bucket=versioned, Key=key, VersionId=version_id)
+    run(versioned)
+    assert keys(target) == ["kept"]
+
+
 def test_another_tenants_rules_reveal_no_statement(api, other, s3, versioned, target):
     for bucket in (versioned, target):
         both = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]
@@ -389,6 +497,93 @@ def test_a_report_names_no_key_of_a_bucket_that_its_reader_may_not_list(api, s3,
     path = f"buckets/{versioned}/replication/status"
     assert "only-there" in api.get(path, expect=200).text
     assert "only-there" not in user.get(path, expect=200).text
+
+
+@pytest.mark.parametrize("side", ["source", "destination"])
+def test_a_deny_between_two_pieces_stops_a_large_replica_until_it_is_lifted(
+    api, s3, versioned, destination, target, side, monkeypatch
+):
+    shrink_pieces(monkeypatch, PIECE)
+    link(api, versioned, (destination, {}))
+    body = os.urandom(12 * PIECE + 5)
+    s3.put_object(Bucket=versioned, Key="a", Body=body, ServerSideEncryption="AES256")
+    one = Link.objects.get(bucket__name=versioned)
+    run_until(replicate, one.id, Transfer.objects.filter(link=one, sent_bytes__gt=0).exists)
+    closed = versioned if side == "source" else target
+    set_policy(s3, closed, deny(REPLICATE, f"{closed}/*"))
+    run(versioned)
+    assert (keys(target), versions(versioned).get().replication) == ([], "PENDING")
+
+    s3.delete_bucket_policy(Bucket=closed)
+    run(versioned)
+    assert s3.get_object(Bucket=target, Key="a")["Body"].read() == body
+    assert versions(versioned).get().replication == "COMPLETED"
+
+
+def test_a_suspended_tenants_backlog_waits(api, s3, versioned, destination, target):
+    link(api, versioned, (destination, {}))
+    write(s3, versioned, "a")
+    Tenant.objects.filter(pk=api.tenant.pk).update(suspended=True)
+    run(versioned)
+    assert (keys(target), versions(versioned).get().replication) == ([], "PENDING")
+    Tenant.objects.filter(pk=api.tenant.pk).update(suspended=False)
+    run(versioned)
+    assert keys(target) == ["a"]
+
+
+def test_rules_and_their_denials_follow_a_renamed_author(api, s3, versioned, target):
+    root = Aws.of(api)
+    author = root.new_user("ann", allow("s3:*"))
+    denial = deny("s3:GetObject", f"{versioned}/secret", Principal={"AWS": author.arn})
+    set_policy(s3, versioned, denial)
+    save(author.s3, versioned, target)
+    root.iam.update_user(UserName="ann", NewUserName="anna", NewPath="/sales/")
+    write(s3, versioned, "a", "secret")
+    run(versioned)
+    assert (keys(target), failures(api, versioned).keys()) == (["a"], {"secret"})
+    assert runs_as(api, versioned) == AccountUser.objects.get(tenant=api.tenant, name="anna").arn
+
+
+def test_a_role_replicates_locks_and_customer_encryption(api, s3, versioned, target):
+    for bucket in (versioned, target):
+        enabled = {"ObjectLockEnabled": "Enabled"}
+        s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=enabled)
+    locking = ["s3:PutObjectRetention", "s3:PutObjectLegalHold"]
+    save(s3, versioned, target, Aws.of(api).new_role("copy", SERVICE, allow(REPLICATE + locking)))
+    customer = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    until = clock.now() + timedelta(days=1)
+    lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": until}
+    write(s3, versioned, "a", **customer, **lock, ObjectLockLegalHoldStatus="ON")
+    run(versioned)
+    replica = s3.get_object(Bucket=target, Key="a", **customer)
+    assert (replica["Body"].read(), replica["ObjectLockMode"]) == (b"x", "GOVERNANCE")
+
+    set_policy(s3, target, deny("s3:PutObjectLegalHold", f"{target}/*"))
+    s3.put_object_legal_hold(Bucket=versioned, Key="a", LegalHold={"Status": "OFF"})
+    run(versioned)
+    assert versions(target).get().lock_hold
+
+
+def test_no_request_names_the_principal(api, versioned, target):
+    user = api.new_user(allow("s3:*"))
+    body = {"rules": [{"destination": f"arn:aws:s3:::{target}"}]}
+    path = f"buckets/{versioned}/replication"
+    user.put(path, body | {"run_as": {"user_id": str(api.user.id)}}, expect=400)
+    user.put(path, body | {"role": api.user.arn}, expect=200)
+    assert runs_as(api, versioned) == user.user.arn
+
+
+@pytest.mark.parametrize("spelling", ["default", "alias/aws/s3", "arn:aws:kms:x:1:key/default"])
+def test_a_denied_kms_key_is_denied_to_replicas_in_any_spelling(
+    api, s3, versioned, destination, target, spelling
+):
+    key = {"StringEquals": {"s3:x-amz-server-side-encryption-aws-kms-key-id": spelling}}
+    link(api, versioned, (destination, {}))
+    set_policy(s3, target, deny("s3:ReplicateObject", f"{target}/*", Condition=key))
+    write(s3, versioned, "kms", ServerSideEncryption="aws:kms", SSEKMSKeyId="default")
+    write(s3, versioned, "plain")
+    run(versioned)
+    assert keys(target) == ["plain"]
 
 
 def send(api, bucket, identity, headers=None, **fields):

@@ -1,4 +1,4 @@
-"""Compares both sides of a link. The subject is `LINK:MODE`, with `:all` to include everything."""
+"""Compares both sides of a link. The subject is `LINK:MODE[:all[:USER]]`; see `links.verify`."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from replication.errors import Refused, Unavailable, reason_of
 from replication.inventory import Report
 from replication.models import Link, Resync
 from replication.principal import Principal
+from tenants.delegation import Delegation
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -35,9 +36,11 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
     after, so_far = cursor or ("", {})
     report = Report(**so_far)
     principal = Principal.of_link(link)
+    requester = Principal(Delegation(user_id=everything[1])) if everything[1:] else None
     try:
         with admission.admitted(link.remote_id, subject), sender.connect(link, principal) as target:
-            for key in Comparison(link, rules, target, report, mode, bool(everything)).steps(after):
+            comparison = Comparison(link, rules, target, report, mode, bool(everything), requester)
+            for key in comparison.steps(after):
                 yield Step(done=report.compared, cursor=[key, asdict(report)])
     except (AccessDenied, Refused, Unavailable) as error:
         raise GiveUp(reason_of(error)) from error

@@ -74,6 +74,30 @@ def test_tag_names_ignore_case_in_conditions_and_variables():
     assert not allows(team="red")
 
 
+@pytest.mark.parametrize(
+    ("operator", "value"),
+    [("StringEquals", "Blue"), ("StringNotEquals", "Red"), ("ForAllValues:StringLike", "B*")],
+)
+def test_a_second_spelling_of_a_tag_does_not_lift_a_deny(operator, value):
+    policy = parse_identity_policy(
+        text(Effect="Deny", Condition={operator: {"s3:RequestObjectTag/team": value}})
+    )
+
+    def denies(**tags):
+        context = context_of(tag_keys("s3:requestobjecttag", tags))
+        return policy.decide("s3:GetObject", "arn:aws:s3:::bucket/a", context).is_explicit_deny
+
+    assert denies(team="Blue", Team="Red")
+    assert not denies(team="Red", Team="Red")
+
+
+def test_a_stored_policy_may_name_a_claim_of_a_misspelled_provider():
+    stored = text(
+        Principal="*", Condition={"StringEquals": {"login.example.org/my realm:sub": "a"}}
+    )
+    assert parse_bucket_policy(stored, "bucket", is_stored=True).has_conditions
+
+
 def test_the_dashboards_tls_example_covers_the_bucket_and_its_objects():
     compiled = {
         name: parse_bucket_policy(json.dumps({"Statement": statement}), "bucket")
