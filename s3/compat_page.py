@@ -111,8 +111,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   as disabled, and a notification's filter has its prefix first and no empty rule. A logging status
   without a key format shows `SimplePrefix`, as in Ceph, but not to Terraform's AWS provider.
 - PutBucketRequestPayment accepts only `BucketOwner`.
-- GetObjectAttributes shows a composite checksum with its number of parts, as Ceph does.
-  S3 omits that number.
+- GetObjectAttributes shows a composite checksum without its number of parts, as S3 does. Ceph
+  includes that number.
 - A write with an [object lock](object-lock.md) needs no Content-MD5.
 """
 UNSUPPORTED = """\

@@ -67,7 +67,8 @@ def _checksum(call: Call, version: VersionView) -> str:
     checksum = version.checksums
     if not checksum:
         return ""
-    return checksum_shown({checksum["algorithm"]: checksum["value"]}, checksum["type"])
+    value = checksum["value"].partition("-")[0]  # the number of parts is in ObjectParts
+    return checksum_shown({checksum["algorithm"]: value}, checksum["type"])
 
 
 def _object_parts(call: Call, version: VersionView) -> str:

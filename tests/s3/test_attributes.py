@@ -1,6 +1,8 @@
 """GetObjectAttributes."""
 
 import hashlib
+from base64 import b64decode, b64encode
+from hashlib import sha256
 
 import pytest
 
@@ -84,8 +86,9 @@ def test_parts_show_their_checksums(s3, bucket) -> None:
 
     shown = attributes(s3, bucket)
 
-    assert shown["Checksum"]["ChecksumSHA256"].endswith("-3")
-    assert all(part["ChecksumSHA256"] for part in shown["ObjectParts"]["Parts"])
+    parts = b"".join(b64decode(part["ChecksumSHA256"]) for part in shown["ObjectParts"]["Parts"])
+    assert len(parts) == 3 * 32
+    assert shown["Checksum"]["ChecksumSHA256"] == b64encode(sha256(parts).digest()).decode()
 
 
 @pytest.mark.parametrize("asked", ["", "Colour", "ETag,Colour"])
