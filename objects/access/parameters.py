@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from buckets.configuration.acl import CANNED, GROUPS, OWNER, Acl
-from buckets.configuration.encryption import SSE_KMS, SSE_S3
+from buckets.configuration.encryption import SSE_KMS
 from buckets.configuration.tags import BucketTags
 from buckets.storage_classes import STANDARD
 from core import clock
@@ -174,6 +174,11 @@ def _kms_key(used: EncryptionRequest, request: AccessRequest) -> str | None:
     return name and f"arn:aws:kms:{request.bucket.region}:{request.bucket.account_id}:key/{name}"
 
 
+def _customer_algorithm(request: AccessRequest) -> Sequence[str]:
+    asked = request.parameters.encryption
+    return (asked.customer_algorithm,) if asked and asked.mode == SSE_C else ()
+
+
 def _storage_class(request: AccessRequest) -> Sequence[str]:
     name = request.parameters.storage_class
     if request.parameters.upload_started and name == STANDARD:
@@ -245,9 +250,7 @@ VALUES: dict[str, Callable[[AccessRequest], Sequence[str]]] = {
     "s3:x-amz-object-ownership": lambda r: _given(r.parameters.ownership),
     _SSE: _encryption(lambda used, _: None if used.mode == SSE_C else used.mode, "mode"),
     f"{_SSE}-aws-kms-key-id": _encryption(_kms_key, "key_id"),
-    f"{_SSE}-customer-algorithm": lambda r: (
-        (SSE_S3,) if r.parameters.encryption and r.parameters.encryption.mode == SSE_C else ()
-    ),
+    f"{_SSE}-customer-algorithm": _customer_algorithm,
     "s3:x-amz-storage-class": _storage_class,
     "s3:x-amz-website-redirect-location": lambda r: _given(
         (r.parameters.headers or {}).get(_REDIRECT)

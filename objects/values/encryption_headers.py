@@ -33,13 +33,18 @@ ALL = MANAGED | frozenset(CUSTOMER)
 
 
 def parse_request(client: Client) -> EncryptionRequest | None:
-    """The encryption that a write asks for."""
+    """The encryption that a write asks for.
+
+    An unknown algorithm is left to `check_algorithms`, so that a policy can deny it first.
+    """
     headers = client.headers
     if ALL.isdisjoint(headers):
         return None
     mode, key_id, context = headers.get(ALGORITHM), headers.get(KEY_ID), headers.get(CONTEXT)
     if mode != SSE_KMS and (key_id is not None or context is not None):
         raise _invalid(ALGORITHM, f"A KMS key id or context needs {ALGORITHM}: {SSE_KMS}.")
+    if (algorithm := headers.get(CUSTOMER[0], SSE_S3)) != SSE_S3:
+        return EncryptionRequest(SSE_C, customer_algorithm=algorithm)
     if (key := customer_key(client)) is not None:
         if mode is not None:
             raise _invalid(
@@ -48,12 +53,22 @@ def parse_request(client: Client) -> EncryptionRequest | None:
         return EncryptionRequest(SSE_C, customer_key=key)
     if mode is None:
         return None
-    if mode not in (SSE_S3, SSE_KMS):
-        raise _invalid(ALGORITHM, f"The encryption method must be {SSE_S3} or {SSE_KMS}.")
+    if mode == SSE_C:
+        raise _unknown_mode()
     if context is not None:
         check_context(context)
     bucket_key = mode == SSE_KMS and headers.get(BUCKET_KEY, "").lower() == "true"
     return EncryptionRequest(mode, key_id, context, bucket_key)
+
+
+def check_algorithms(asked: EncryptionRequest) -> None:
+    """Refuse an algorithm that the store does not have."""
+    if asked.mode not in (SSE_S3, SSE_KMS, SSE_C):
+        raise _unknown_mode()
+    if asked.customer_algorithm != SSE_S3:
+        raise InvalidEncryptionAlgorithmError(
+            argument_name=CUSTOMER[0], argument_value=asked.customer_algorithm
+        )
 
 
 def key_of_read(client: Client) -> bytes | None:
@@ -116,6 +131,10 @@ def describe(
 
 def _invalid(header: str, message: str) -> InvalidArgument:
     return InvalidArgument(message, argument_name=header)
+
+
+def _unknown_mode() -> InvalidArgument:
+    return _invalid(ALGORITHM, f"The encryption method must be {SSE_S3} or {SSE_KMS}.")
 
 
 def _decoded(text: str) -> bytes:

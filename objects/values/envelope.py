@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from buckets.configuration.encryption import SSE_KMS
+from buckets.configuration.encryption import SSE_KMS, SSE_S3
 from core.errors import BadFormat
 
 FORMAT = 1
@@ -14,13 +14,14 @@ SSE_C = "SSE-C"
 
 @dataclass(frozen=True, slots=True)
 class EncryptionRequest:
-    """`mode` is SSE_S3, SSE_KMS or SSE_C."""
+    """`mode` is SSE_S3, SSE_KMS or SSE_C, once `check_object` has passed it."""
 
     mode: str
     key_id: str | None = None
     context: str | None = None
     bucket_key: bool = False
     customer_key: bytes | None = field(default=None, repr=False)
+    customer_algorithm: str = SSE_S3
 
 
 class Envelope(NamedTuple):

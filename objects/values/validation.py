@@ -21,6 +21,7 @@ from core.errors import (
 )
 from core.names import check_key
 from objects.values.draft import Draft
+from objects.values.encryption_headers import check_algorithms
 
 MAX_OBJECT_TAGS = 10
 MAX_METADATA_BYTES = 2048
@@ -44,6 +45,8 @@ def check_object(key: str, draft: Draft) -> None:
     check_key(key)
     check_storage_class(draft.storage_class)
     _check_headers(draft.headers)
+    if draft.encryption is not None:
+        check_algorithms(draft.encryption)
     if draft.metadata:
         check_metadata(draft.metadata)
     if draft.tags:

@@ -267,6 +267,24 @@ def test_parts_need_the_customer_key_of_their_upload(s3, bucket):
     assert read(s3, bucket, "k", **CUSTOMER) == b"again"
 
 
+@pytest.mark.parametrize("header", [sse.ALGORITHM, sse.CUSTOMER[0]])
+def test_an_unknown_algorithm_is_denied_by_a_policy_or_else_invalid(api, s3, bucket, header):
+    s3.put_object(Bucket=bucket, Key="source")
+    requests = [("PUT", "k", {}), ("POST", "k?uploads=", {})]
+    requests.append(("PUT", "k", {"x-amz-copy-source": f"{bucket}/source"}))
+
+    def statuses():
+        sent = {header: "AES192"}
+        rest = api.put(f"buckets/{bucket}/objects/k", headers=sent).status_code
+        return {rest} | {api.s3(m, f"/{bucket}/{p}", b"", sent | h).status for m, p, h in requests}
+
+    assert statuses() == {400}
+    deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "*"}
+    deny["Condition"] = {"StringEquals": {f"s3:{header}": "AES192"}}
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [deny]}))
+    assert statuses() == {403}
+
+
 def test_a_policy_that_demands_encryption_admits_the_parts_of_an_encrypted_upload(api, s3, bucket):
     early = s3.create_multipart_upload(Bucket=bucket, Key="early")["UploadId"]
     deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject"}
