@@ -2,7 +2,7 @@
 
 The queue itself is not journaled: most events leave it within a second. Every few seconds, those
 that are still there are copied to a journaled table, along with the position of the change feed.
-A rebuild takes those, and makes the events of all later changes again (`events.recovery`).
+A rebuild takes those, and makes the events of all later changes again (see `recovery`).
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ class EventTarget(models.Model):
         Tenant, null=True, blank=True, on_delete=models.PROTECT, help_text="Empty for all tenants."
     )
     address = models.TextField(help_text="The URL's host, for display.")
-    # An `events.senders.Destination`, encrypted: URLs hold passwords and tokens.
+    # A `senders.Destination`, encrypted: URLs hold passwords and tokens.
     secret = models.BinaryField(editable=False)
     last_error = models.TextField(blank=True, default="")
     retries_after = models.DateTimeField(null=True, help_text="Set when many retries have failed.")

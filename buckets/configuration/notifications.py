@@ -90,7 +90,7 @@ def _spellings(text: str) -> tuple[str, str]:
 
 @dataclass(frozen=True)
 class Notifications(Document):
-    """Save it with `events.targets.configure`, which checks the targets and names the bucket."""
+    """Save it with `objstore_events.targets.configure`, which checks and completes it."""
 
     KIND = "notification"
 

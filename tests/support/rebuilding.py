@@ -176,9 +176,8 @@ class Story:
     async def _abort(self) -> None:
         if self._uploads:
             key, upload = self._uploads.pop()
-            await multipart.abort(
-                self._space.store, await self._space.look(wants_version=False), key, upload
-            )
+            found = await self._space.look(wants_version=False)
+            await multipart.abort(self._space.store, *acting(found), key, upload)
 
     async def _configure(self) -> None:
         found = await self._space.look(wants_version=False)
