@@ -29,6 +29,7 @@ from s3.wire import Call, Reply, header, xml_reply
 # The other request headers must not act on the object: the form's policy does not cover them.
 _KEPT_HEADERS = (
     "expect",
+    "host",
     "origin",
     "referer",
     "user-agent",

@@ -95,3 +95,14 @@ def upload_parts(s3, bucket, key, parts, create=None, each=None):
             sent = s3.upload_part_copy(**where, PartNumber=2 * number, **part)["CopyPartResult"]
         listed.append({"PartNumber": 2 * number, "ETag": sent["ETag"]})
     return s3.complete_multipart_upload(**where, MultipartUpload={"Parts": listed})
+
+
+def post_form(user, bucket, fields):
+    conditions = [{name: value} for name, value in fields.items()]
+    signed = boto_client(user).generate_presigned_post(bucket, "new", fields, conditions)["fields"]
+    body = "".join(
+        f'--b\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'
+        for name, value in (signed | {"file": "data"}).items()
+    )
+    form = {"content-type": "multipart/form-data; boundary=b"}
+    return user.site.send_s3(plain("POST", f"/{bucket}", f"{body}--b--\r\n".encode(), form))

@@ -12,7 +12,7 @@ from core.io import bridge
 from objects.access_logs import buffer
 from objects.services.access_logs import delivery
 from objects.services.access_logs.targets import SERVICE
-from tests.rest.boto import boto_client, read, refused, upload_parts
+from tests.rest.boto import boto_client, post_form, read, refused, upload_parts
 from tests.rest.logins import logged_in
 from tests.support.commands import run_json
 from tests.support.raw_asgi import plain, presigned
@@ -81,6 +81,16 @@ def test_every_api_leaves_records(site, api, s3, versioned, logs):
     ]
     put, root = found[0], f"arn:aws:iam::{api.tenant.account_id}:root"
     assert (put[1], put[4], put[12], put[17], found[2][4]) == (versioned, root, "5", version, "-")
+
+
+def test_the_record_of_a_form_upload_has_its_host(site, api, s3, versioned, logs):
+    s3.put_object(Bucket=versioned, Key="k")
+    assert post_form(api, versioned, {}).status == 204
+
+    put, post = records(delivered(site, s3, logs))
+
+    assert (post[6], post[21]) == ("REST.POST.OBJECT", "HtmlForm")
+    assert "-" not in (put[22], post[22])
 
 
 def by_operation(site, s3, logs):

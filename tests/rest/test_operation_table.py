@@ -9,9 +9,8 @@ from objects.access.operations import OPERATIONS
 from objects.access.parameters import VALUES
 from s3.operations import TABLE
 from tests.rest.aws import allow
-from tests.rest.boto import boto_client
+from tests.rest.boto import post_form
 from tests.rest.operation_cases import CASES, NEW, REDIRECT, UNTIL
-from tests.support.raw_asgi import plain
 
 TAG_KEYS = ("aws:requesttag/team", "s3:requestobjecttag/team", "s3:existingobjecttag/team")
 ALL_KEYS = {*VALUES, *TAG_KEYS}
@@ -59,17 +58,6 @@ def filled(value, world):
     if not isinstance(value, str):
         return value
     return re.sub(r"\{(\w+)\}", lambda found: getattr(world, found[1]), value)
-
-
-def post_form(user, bucket, fields):
-    conditions = [{name: value} for name, value in fields.items()]
-    signed = boto_client(user).generate_presigned_post(bucket, "new", fields, conditions)["fields"]
-    body = "".join(
-        f'--b\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'
-        for name, value in (signed | {"file": "data"}).items()
-    )
-    form = {"content-type": "multipart/form-data; boundary=b"}
-    return user.site.send_s3(plain("POST", f"/{bucket}", f"{body}--b--\r\n".encode(), form))
 
 
 def status_of(case, user, world):
