@@ -116,7 +116,9 @@ class TenantForm(ApiForm):
     title, method = "Save tenant", "PATCH"
     display_name = forms.CharField()
     email = forms.EmailField(required=False)
-    suspended = forms.BooleanField(required=False, help_text="Refuse all of its credentials.")
+    suspended = forms.BooleanField(
+        required=False, help_text="Refuse all of its credentials, and close its buckets."
+    )
 
     def body(self) -> dict[str, Any]:
         return {"email": None, **super().body()}

@@ -225,3 +225,17 @@ def test_parts_sent_to_the_console_must_fit_the_upload(api, other, bucket):
     api.put(f"{url}/parts/1", b"abc", expect=204)
     api.post(f"{url}/complete", expect=200)
     assert api.get(f"buckets/{bucket}/objects/a").getvalue() == b"abc"
+
+
+def test_an_operator_reaches_the_settings_of_a_suspended_tenants_bucket(api, operator, versioned):
+    put(api, versioned, "classified-key")
+    operator.patch(f"tenants/{api.tenant.name}", {"suspended": True}, expect=200)
+    ui = logged_in(operator)
+
+    landing = ui.get(f"/ui/buckets/{versioned}/", follow=True)
+
+    assert landing.request["PATH_INFO"] == f"/ui/buckets/{versioned}/settings/"
+    assert b"The tenant is suspended" in landing.content
+    for tab in re.findall(rf'href="(/ui/buckets/{versioned}/\w+/)"', landing.content.decode()):
+        page = ui.get(tab)
+        assert (page.status_code, b"classified" in page.content) == (200, False), tab

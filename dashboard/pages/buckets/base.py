@@ -13,6 +13,7 @@ from django.utils.http import urlencode
 from buckets.models import Bucket
 from core.errors import (
     AccessDenied,
+    AccountProblem,
     InvalidArgument,
 )
 from core.names import is_bucket_name
@@ -83,7 +84,7 @@ class BucketPage(PageView):
         """A resource below the bucket that the page can do without; None if it is denied."""
         try:
             return self.api.get(f"{self.resource}/{path}", **query)
-        except AccessDenied:
+        except (AccessDenied, AccountProblem):
             return None
 
     @cached_property

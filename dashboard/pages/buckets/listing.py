@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django import forms
+from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
 from core import clock
@@ -45,6 +46,9 @@ class SearchForm(forms.Form):
 @page("buckets/<str:bucket>/", "bucket_objects")
 class FolderView(BucketPage):
     def get(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        if self.chosen_tenant and self.tenant.suspended:
+            messages.warning(request, "The tenant is suspended, so its objects are closed.")
+            return self.redirect(self.url("settings"))
         given = request.GET
         filters = {
             name: given[name] for name in ("name", *SearchForm.base_fields) if given.get(name)
