@@ -38,6 +38,8 @@ from tenants.principal import SYSTEM, Caller
 Check = Callable[[Found], None]
 
 _CREATE_BUCKET = OPERATIONS["CreateBucket"]
+# Terraform falls back to PutBucketTagging when a refusal names one of these in AWS's words.
+_NAMED_IN_REFUSALS = frozenset({"s3:ListTagsForResource", "s3:TagResource", "s3:UntagResource"})
 
 
 async def authorize(
@@ -227,7 +229,13 @@ def enforce(found: Found, request: AccessRequest) -> None:
         and may_learn_absence(found, request.client, question.key)
     ):
         raise (NoSuchKey if question.version is None else NoSuchVersion)(key=question.key)
-    error = AccountProblem() if caller is not None and caller.suspended else AccessDenied()
+    error: StoreError
+    if caller is not None and caller.suspended:
+        error = AccountProblem()
+    elif request.action in _NAMED_IN_REFUSALS:
+        error = AccessDenied(f"The caller is not authorized to perform: {request.action}")
+    else:
+        error = AccessDenied()
     error.add_note(decision.reason)  # for logs: a response must not reveal a policy
     raise error
 

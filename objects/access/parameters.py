@@ -25,6 +25,7 @@ from objects.metadata.queries import Upload
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, tags_of
 from objects.values.envelope import SSE_C, EncryptionRequest
 from objects.values.lock_state import UNLOCKED, Lock, format_date
+from tenants.policy.grantees import normalize
 from tenants.policy.patterns import Implied, Inherited
 
 if TYPE_CHECKING:
@@ -142,7 +143,7 @@ def _grant(permission: str) -> Callable[[AccessRequest], Sequence[str]]:
             return Implied((", ".join(grantees),))
         # A policy may spell a grantee as the header does, such as by e-mail address.
         sent = None if request.parameters.upload_started else request.client.headers.get(header)
-        return (", ".join(grantees), *_given(sent))
+        return (", ".join(grantees), *_given(sent and normalize(sent)))
 
     return values
 

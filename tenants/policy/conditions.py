@@ -11,7 +11,7 @@ from decimal import Decimal, InvalidOperation
 from functools import lru_cache
 from typing import Any
 
-from tenants.policy import kms_keys
+from tenants.policy import grantees, kms_keys
 from tenants.policy.patterns import Context, Implied, Inherited, Patterns, Undecided
 from tenants.policy.vocabulary import normalize_key
 
@@ -65,6 +65,8 @@ class Condition:
             raise ValueError(f"unknown condition operator {name!r}")
         self._key = normalize_key(key)
         self._is_tag = self._key.partition("/")[0].endswith("tag")
+        if self._key.startswith(grantees.CONDITION_KEY_PREFIX):
+            values = [grantees.normalize(value) for value in values]
         self._values = values
         self._test = _compile(self._operator, values, variables)
         if self._key == kms_keys.CONDITION_KEY and self._operator in _STRINGS:

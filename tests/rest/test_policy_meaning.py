@@ -4,6 +4,7 @@ import json
 from datetime import timedelta
 
 import pytest
+from botocore.exceptions import ClientError
 
 from core import clock
 from core.names import random_hex
@@ -130,6 +131,34 @@ def test_whoever_may_start_an_upload_may_finish_or_abort_it(api, bucket, conditi
     s3.abort_multipart_upload(**where, UploadId=upload)
 
 
+@pytest.mark.parametrize("in_policy", ["id={}", 'id="{}"'])
+@pytest.mark.parametrize("sent", ["id={}", 'id="{}"'])
+def test_a_grantee_is_the_same_with_and_without_quotes(api, other, bucket, in_policy, sent):
+    grantee = other.tenant.canonical_id
+    condition = {"StringEquals": {"s3:x-amz-grant-read": in_policy.format(grantee)}}
+    asked = {"GrantRead": sent.format(grantee)}
+
+    allowed = api.new_user(allow("s3:*", Condition=condition))
+    upload_parts(boto_client(allowed), bucket, "k", [b"part"], asked)
+
+    denied = denied_if(api, "s3:*", condition)
+    with refused("AccessDenied"):
+        boto_client(denied).put_object_acl(Bucket=bucket, Key="k", **asked)
+    grants = [{"type": "id", "grantee": grantee, "permission": "READ"}]
+    denied.put(f"buckets/{bucket}/object-acl/k", {"grants": grants}, expect=403)
+
+
+def test_a_refusal_of_a_new_buckets_tags_makes_terraform_tag_it_afterwards(api):
+    s3 = boto_client(api.new_user(allow(["s3:CreateBucket", "s3:PutBucketTagging"])))
+    name, tags = f"bucket-{random_hex(12)}", [{"Key": "team", "Value": "red"}]
+
+    with pytest.raises(ClientError, match="is not authorized to perform: s3:TagResource"):
+        s3.create_bucket(Bucket=name, CreateBucketConfiguration={"Tags": tags})
+
+    s3.create_bucket(Bucket=name)
+    s3.put_bucket_tagging(Bucket=name, Tagging={"TagSet": tags})
+
+
 def test_a_listing_without_a_prefix_lists_the_empty_prefix(api, bucket):
     user = api.new_user(
         allow("s3:ListBucket", Condition={"StringLikeIfExists": {"s3:prefix": "a/*"}})
@@ -224,6 +253,15 @@ def test_a_suspended_tenants_buckets_are_closed_to_everybody(
     assert statuses() == {403}
     operator.patch(f"tenants/{api.tenant.name}", {"suspended": False}, expect=200)
     assert statuses() == {200, 301}
+
+
+def test_a_suspension_stops_a_writer_that_the_gateway_remembers(api, other, operator, s3, bucket):
+    s3.put_bucket_policy(Bucket=bucket, Policy=document(for_everyone(bucket)))
+    assert [other.s3("PUT", f"/{bucket}/k", b"x").status for _ in range(2)] == [200, 200]
+
+    operator.patch(f"tenants/{api.tenant.name}", {"suspended": True}, expect=200)
+
+    assert other.s3("PUT", f"/{bucket}/k", b"y").status == 403
 
 
 def test_an_operator_changes_the_settings_of_a_suspended_tenant(api, operator, s3, bucket):
