@@ -157,6 +157,8 @@ def require_operation(
     parameters: Parameters = NO_PARAMETERS,
 ) -> None:
     """Raise unless all that the operation needs is allowed, now and at commit."""
+    if parameters is not NO_PARAMETERS:
+        parameters.bucket_at_start = found.bucket
     check_now_and_at_commit(
         found, partial(check_operation, who, OPERATIONS[operation], key, parameters)
     )

@@ -17,6 +17,7 @@ from buckets.configuration.acl import CANNED, GROUPS, OWNER, Acl
 from buckets.configuration.encryption import SSE_KMS
 from buckets.configuration.tags import BucketTags
 from buckets.storage_classes import STANDARD
+from buckets.values import BucketView
 from core import clock
 from core.config import config
 from kms.names import DEFAULT_KEY, name_of
@@ -48,6 +49,8 @@ class Parameters:
     acl: str | None = None  # `Acl.dumps()`
     lock: Lock = UNLOCKED
     encryption: EncryptionRequest | None = None
+    # The bucket when the operation was first authorized. A write keeps that default encryption.
+    bucket_at_start: BucketView | None = None
     storage_class: str | None = None
     headers: Mapping[str, str] | None = None  # to be stored with the object
     # When the upload began, if the values above are those of a multipart upload.
@@ -152,7 +155,8 @@ def _encryption(
     read: Callable[[EncryptionRequest, AccessRequest], str | None], attribute: str
 ) -> Callable[[AccessRequest], Sequence[str]]:
     def values(request: AccessRequest) -> Sequence[str]:
-        asked, bucket = request.parameters.encryption, request.bucket
+        asked = request.parameters.encryption
+        bucket = request.parameters.bucket_at_start or request.bucket
         is_upload = request.parameters.upload_started is not None
         used = asked
         if bucket is not None and not is_upload:

@@ -7,7 +7,16 @@ import pytest
 from botocore.exceptions import ClientError
 
 from core import clock
+from core.errors import AccessDenied
+from core.io import bridge
+from core.io.streams import Whole
 from core.names import random_hex
+from objects import blocking
+from objects.access.requester import Requester
+from objects.services.versions import write
+from objects.values.client import ClientInfo
+from objects.values.draft import Draft
+from tenants import credentials
 from tests.rest.aws import allow, document
 from tests.rest.boto import boto_client, read, refused, upload_parts
 from tests.support.raw_asgi import plain, presigned
@@ -146,6 +155,20 @@ def test_a_grantee_is_the_same_with_and_without_quotes(api, other, bucket, in_po
         boto_client(denied).put_object_acl(Bucket=bucket, Key="k", **asked)
     grants = [{"type": "id", "grantee": grantee, "permission": "READ"}]
     denied.put(f"buckets/{bucket}/object-acl/k", {"grants": grants}, expect=403)
+
+
+def test_a_default_that_arrives_during_a_write_satisfies_no_condition(api, s3, bucket):
+    who = Requester(credentials.add_key(api.user).access_key, ClientInfo())
+    put = blocking.call(write.prepare, who, bucket, "k", Draft())
+    condition = {"StringNotEquals": {"s3:x-amz-server-side-encryption": "AES256"}}
+    deny = for_everyone(bucket, "s3:PutObject", Condition=condition) | {"Effect": "Deny"}
+
+    api.put(f"buckets/{bucket}/encryption", {"algorithm": "AES256"}, expect=200)
+    s3.put_bucket_policy(Bucket=bucket, Policy=document(deny))
+
+    with pytest.raises(AccessDenied):
+        bridge.run(put(Whole(b"plain")))
+    assert s3.put_object(Bucket=bucket, Key="k")["ServerSideEncryption"] == "AES256"
 
 
 def test_a_refusal_of_a_new_buckets_tags_makes_terraform_tag_it_afterwards(api):
