@@ -177,6 +177,9 @@ _LISTINGS = {
     ),
 }
 
+_SET_OWNERSHIP = _setting(
+    Need("s3:PutBucketOwnershipControls"), keys=_keys("s3:x-amz-object-ownership")
+)
 _BUCKETS = {
     "CreateBucket": Operation(
         (
@@ -190,9 +193,8 @@ _BUCKETS = {
         _ACL | _BUCKET_TAGS | _keys("s3:locationconstraint s3:x-amz-object-ownership"),
     ),
     "PutBucketAcl": _setting(Need("s3:PutBucketAcl"), keys=_ACL),
-    "PutBucketOwnershipControls": _setting(
-        Need("s3:PutBucketOwnershipControls"), keys=_keys("s3:x-amz-object-ownership")
-    ),
+    "PutBucketOwnershipControls": _SET_OWNERSHIP,
+    "DeleteBucketOwnershipControls": _SET_OWNERSHIP,  # back to the default
     "PutBucketTagging": _setting(Need("s3:PutBucketTagging"), keys=_BUCKET_TAGS),
     "DeleteBucketTagging": _setting(Need("s3:PutBucketTagging"), keys=_keys("aws:tagkeys")),
     "TagResource": _setting(Need("s3:TagResource"), keys=_BUCKET_TAGS),
@@ -237,7 +239,6 @@ _PLAIN_SETTINGS = {
     "PutPublicAccessBlock": "s3:PutBucketPublicAccessBlock",
     "DeletePublicAccessBlock": "s3:PutBucketPublicAccessBlock",
     "GetBucketOwnershipControls": "s3:GetBucketOwnershipControls",
-    "DeleteBucketOwnershipControls": "s3:PutBucketOwnershipControls",
     "GetBucketReplication": "s3:GetReplicationConfiguration",
     "PutBucketReplication": "s3:PutReplicationConfiguration",
     "DeleteBucketReplication": "s3:PutReplicationConfiguration",

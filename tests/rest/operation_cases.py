@@ -114,6 +114,7 @@ COMPLETE = (
 DELETE_MANY = "<Delete><Object><Key>k</Key><ETag>*</ETag></Object></Delete>"
 COPY = {"x-amz-copy-source": "{free}/k"}
 COPIED = {"s3:x-amz-copy-source": "{free}/k"}
+AS_SOURCE = TAGS | PLAIN | CREATES | COPIED | {"s3:x-amz-metadata-directive": "COPY"}
 
 
 def on_version(operation, method, s3, rest, actions, by_id, keys=None, **more):
@@ -190,8 +191,8 @@ OBJECTS = [
           | {"x-amz-metadata-directive": "REPLACE", "x-amz-tagging-directive": "REPLACE"}),
     # The copy gets its source's tags, whatever the header says.
     *both("CopyObject", "PUT", "/new", None, "PutObject PutObjectTagging",
-          TAGS | PLAIN | CREATES | COPIED, headers=COPY | {"x-amz-tagging": "Team=blue"}),
-    batch("CopyObject", "PutObject PutObjectTagging", TAGS | PLAIN | CREATES | COPIED,
+          AS_SOURCE, headers=COPY | {"x-amz-tagging": "Team=blue"}),
+    batch("CopyObject", "PutObject PutObjectTagging", AS_SOURCE,
           "copy", bucket="{free}", dest_bucket="{bucket}", dest_key="new"),
     Case("CopySource", "s3", "PUT /{free}/new", f"{GET} GetObjectTagging", OLD,
          headers={"x-amz-copy-source": "{bucket}/k"} | NEW),
@@ -276,6 +277,8 @@ BUCKETS = [
           bodies=("<OwnershipControls><Rule><ObjectOwnership>BucketOwnerPreferred"
                   "</ObjectOwnership></Rule></OwnershipControls>",
                   {"ownership": "BucketOwnerPreferred"})),
+    *both("DeleteBucketOwnershipControls", "DELETE", "?ownershipControls=", "/ownership",
+          "PutBucketOwnershipControls", {"s3:x-amz-object-ownership": "ObjectWriter"}),
     # Replacing the set removes the tag `stage`.
     *both("PutBucketTagging", "PUT", "?tagging=", "/tags", "PutBucketTagging", BUCKET_TAGS | STAGE,
           bodies=TAGGING),
@@ -335,7 +338,7 @@ def settings():
         yield Case("", "rest", f"GET {route}", f"Get{name}", status=404)
         if body is not None:
             yield Case("", "rest", f"PUT {route}", f"Put{name}", body=body)
-        if path not in ("acl", "object-lock", "tags", "versioning"):
+        if path not in ("acl", "object-lock", "ownership", "tags", "versioning"):
             verb = "Delete" if path in ("policy", "website") else "Put"
             yield Case("", "rest", f"DELETE {route}", f"{verb}{name}")
 

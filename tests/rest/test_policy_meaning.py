@@ -171,6 +171,15 @@ def test_a_default_that_arrives_during_a_write_satisfies_no_condition(api, s3, b
     assert s3.put_object(Bucket=bucket, Key="k")["ServerSideEncryption"] == "AES256"
 
 
+def test_a_bucket_without_a_named_ownership_has_the_default_one(api):
+    condition = {"StringEquals": {"s3:x-amz-object-ownership": "ObjectWriter"}}
+    s3, name = boto_client(denied_if(api, "s3:CreateBucket", condition)), f"b-{random_hex(12)}"
+
+    with refused("AccessDenied"):
+        s3.create_bucket(Bucket=name)
+    s3.create_bucket(Bucket=name, ObjectOwnership="BucketOwnerEnforced")
+
+
 def test_a_refusal_of_a_new_buckets_tags_makes_terraform_tag_it_afterwards(api):
     s3 = boto_client(api.new_user(allow(["s3:CreateBucket", "s3:PutBucketTagging"])))
     name, tags = f"bucket-{random_hex(12)}", [{"Key": "team", "Value": "red"}]
