@@ -252,7 +252,8 @@ VALUES: dict[str, Callable[[AccessRequest], Sequence[str]]] = {
     "s3:x-amz-grant-read-acp": _grant("READ_ACP"),
     "s3:x-amz-grant-write": _grant("WRITE"),
     "s3:x-amz-grant-write-acp": _grant("WRITE_ACP"),
-    "s3:x-amz-metadata-directive": lambda r: _or_default(r.parameters.metadata_directive, "COPY"),
+    # No default: policies use this key to demand the header, and S3's test suites expect that.
+    "s3:x-amz-metadata-directive": lambda r: _given(r.parameters.metadata_directive),
     "s3:x-amz-object-ownership": lambda r: _or_default(r.parameters.ownership, OBJECT_WRITER),
     _SSE: _encryption(lambda used, _: None if used.mode == SSE_C else used.mode, "mode"),
     f"{_SSE}-aws-kms-key-id": _encryption(_kms_key, "key_id"),

@@ -114,7 +114,7 @@ COMPLETE = (
 DELETE_MANY = "<Delete><Object><Key>k</Key><ETag>*</ETag></Object></Delete>"
 COPY = {"x-amz-copy-source": "{free}/k"}
 COPIED = {"s3:x-amz-copy-source": "{free}/k"}
-AS_SOURCE = TAGS | PLAIN | CREATES | COPIED | {"s3:x-amz-metadata-directive": "COPY"}
+AS_SOURCE = TAGS | PLAIN | CREATES | COPIED
 
 
 def on_version(operation, method, s3, rest, actions, by_id, keys=None, **more):
