@@ -156,7 +156,7 @@ def _changing() -> Iterator[DefaultPolicy]:
     with transaction.atomic():
         statements.rows("SELECT pg_advisory_xact_lock(hashtext('objstore default policy'))")
         row = DefaultPolicy.objects.first() or DefaultPolicy(
-            policy=_ORIGINAL, source=Source.AUTOMATIC, topology=[]
+            policy=_ORIGINAL, source=Source.AUTOMATIC, first_policy="", topology=[]
         )
         _classify_older_buckets({row.policy, stored.current()})
         yield row

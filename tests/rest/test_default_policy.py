@@ -238,6 +238,15 @@ def test_a_bucket_on_a_small_drive_group_keeps_a_policy_that_it_can_write(api, b
     assert policy_of(api.new_bucket()) == "rep-1"
 
 
+@pytest.mark.parametrize("choose", [grow, lambda: service.change("auto", actor="test")])
+def test_a_store_of_an_earlier_release_that_recorded_no_default_gets_one(choose):
+    DefaultPolicy.objects.all().delete()
+    add_host()
+    add_host()
+    choose()
+    assert DefaultPolicy.objects.values_list("policy", "source").get() == ("rep-3", "automatic")
+
+
 def test_buckets_of_an_earlier_release_follow_unless_their_policy_was_set(api):
     untouched, set_later, other = (api.new_bucket() for _ in range(3))
     run("bucket", "set", set_later, "--storage-policy", "rep-1")
