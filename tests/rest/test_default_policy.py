@@ -51,6 +51,8 @@ def one_disk(site):
     for model in (Drive, Node, DefaultPolicy, Job):
         model.objects.all().delete()
     Bucket.objects.update(follows_default=False)
+    # The open packs outlive a test, which may have moved them.
+    Segment.objects.update(drives=[1, 2, 3])
     add_host()
     policy_record.choose(actor="test")
 
