@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from core.errors import NoSuchUpload
+from core.errors import AccessDenied, NoSuchUpload
 from core.names import is_hex
 from objects.access import authorization, screening
 from objects.access.evaluator import evaluate
@@ -43,13 +43,22 @@ async def authorize_upload(
     )
     wanted, caller = OPERATIONS[operation], found.caller
 
-    def check(fresh: Found) -> None:
-        request = authorization.request_for(fresh, who, wanted, key, parameters)
+    def require(fresh: Found, given: Parameters) -> None:
+        request = authorization.request_for(fresh, who, wanted, key, given)
         if wanted.is_for_initiator and upload.initiator_id == (caller and caller.user_id):
             decision = evaluate(request)
             if not decision.allowed and not decision.is_explicit_deny:
                 request.action = "s3:PutObject"
         authorization.enforce(fresh, request)
+
+    def check(fresh: Found) -> None:
+        try:
+            require(fresh, parameters)
+        except AccessDenied:
+            if upload.lock_hold or not (fresh.bucket and fresh.bucket.object_lock):
+                raise
+            # An upload without a legal hold does not record whether it was begun with OFF.
+            require(fresh, replace(parameters, lock=parameters.lock._replace(hold=False)))
 
     authorization.check_now_and_at_commit(found, check)
     await authorization.count_against_bucket(store, who, found)

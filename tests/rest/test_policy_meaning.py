@@ -22,6 +22,7 @@ from tests.rest.boto import boto_client, read, refused, upload_parts
 from tests.support.raw_asgi import plain, presigned
 
 KEY_ID = "s3:x-amz-server-side-encryption-aws-kms-key-id"
+HOLD = "s3:object-lock-legal-hold"
 BLOCKS = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 
 
@@ -189,6 +190,20 @@ def test_a_refusal_of_a_new_buckets_tags_makes_terraform_tag_it_afterwards(api):
 
     s3.create_bucket(Bucket=name)
     s3.put_bucket_tagging(Bucket=name, Tagging={"TagSet": tags})
+
+
+def test_an_upload_that_said_it_has_no_legal_hold_keeps_that_value(api, s3, versioned):
+    api.put(f"buckets/{versioned}/object-lock", {"enabled": True}, expect=200)
+    off, on = (
+        boto_client(api.new_user(allow("s3:Put*", Condition={"StringEquals": {HOLD: status}})))
+        for status in ("OFF", "ON")
+    )
+    where = {"Bucket": versioned, "Key": "k"}
+    upload = off.create_multipart_upload(**where, ObjectLockLegalHoldStatus="OFF")["UploadId"]
+
+    off.upload_part(**where, UploadId=upload, PartNumber=1)
+    with refused("AccessDenied"):
+        on.upload_part(**where, UploadId=upload, PartNumber=1)
 
 
 def test_a_listing_without_a_prefix_lists_the_empty_prefix(api, bucket):
