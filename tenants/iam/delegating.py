@@ -87,6 +87,10 @@ def pass_role(
         raise AccessDenied("Credentials from GetSessionToken cannot pass a role.")
     if not Actor.of_caller(caller, request_keys).decide("iam:PassRole", role.arn, keys).allowed:
         raise AccessDenied(f"{caller.arn} is not authorized to perform iam:PassRole.")
+    if _is_limited_by_identity(caller):
+        raise AccessDenied(
+            "A session whose policy has conditions on its caller cannot pass a role."
+        )
     if not _trusts_service(role, resource):
         raise InvalidRequest(f"The trust policy of the role {role.name} must allow {SERVICE}.")
     return replace(
@@ -131,6 +135,15 @@ def arn_of(delegation: Delegation) -> str:
     else:
         return "anonymous"
     return holder.arn if holder else "deleted"
+
+
+def _is_limited_by_identity(caller: Caller) -> bool:
+    """Whether a session policy names the caller's tags or claims, which a passed role lacks."""
+    if caller.session is None or caller.session.policy is None:
+        return False
+    written = [one.decision.statement for one in caller.session.policy.statements]
+    text = json.dumps(written, default=dict, ensure_ascii=False).lower()
+    return any(key in text for key in ("aws:principal", "aws:userid", *caller.session.claims))
 
 
 def _trusts_service(role: IamRole, resource: str) -> bool:

@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+from contextlib import nullcontext
 from datetime import timedelta
 from uuid import UUID
 
@@ -334,6 +335,24 @@ def test_rules_run_as_a_role_that_the_author_may_pass(api, s3, versioned, target
     write(s3, versioned, "b")
     run(versioned)
     assert "no longer trusts" in failures(api, versioned)["b"]
+
+
+@pytest.mark.parametrize(
+    ("key", "may_pass"), [("aws:PrincipalTag/Kind", False), ("s3:ExistingObjectTag/kind", True)]
+)
+def test_a_session_cannot_shed_its_tags_by_passing_a_role(api, versioned, target, key, may_pass):
+    root = Aws.of(api)
+    copy = root.new_role("copy", SERVICE, allow("s3:*"))
+    people = trust(api.tenant.account_id, ["sts:AssumeRole", "sts:TagSession"])
+    limit = deny("s3:*", f"{versioned}/secret", Condition={"StringEquals": {key: "guest"}})
+    session = root.new_user("ann", allow("sts:*")).assume(
+        root.new_role("people", people, allow("*")),
+        Policy=document(allow("*"), limit),
+        Tags=[{"Key": "kind", "Value": "guest"}],
+    )
+
+    with nullcontext() if may_pass else refused("AccessDenied", "cannot pass a role"):
+        save(session.s3, versioned, target, copy)
 
 
 def test_a_trust_policy_that_a_move_makes_too_long_keeps_the_rules_running(
