@@ -7,7 +7,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import BooleanField, Count, ExpressionWrapper, F, Min, Q, QuerySet, Sum
+from django.db.models import Count, F, Min, Q, QuerySet, Sum
 
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
 from buckets.models import ENABLED, Bucket
@@ -18,56 +18,17 @@ from core.observability import metrics
 from jobs.catalogue import REPLICATION_VERIFY
 from jobs.enqueue import enqueue
 from jobs.models import Job
-from objects.access import authorization
-from objects.access.listings import authorize_listing
-from objects.access.parameters import NO_PARAMETERS
-from objects.access.requester import Requester
-from objects.engine.bucket_changes import actor_of
-from objects.store import Store
 from replication import backlog
 from replication.models import Link, Remote, Transfer
-from replication.principal import delegation_of
 from tenants import audit
+from tenants.delegation import Delegation
 from tenants.iam import delegating
 
 
-async def of_bucket(store: Store, who: Requester, bucket_name: str) -> QuerySet[Link]:
-    """The bucket's links, for `describe` and `failures`."""
-    _, bucket = await authorize_listing(store, who, "GetReplicationStatus", bucket_name)
-    rules, unlistable = bucket.configuration.get(ReplicationConfiguration), []
-    for arn in rules.destinations if rules else ():
-        remote_name, name = parse_destination(arn)
-        if remote_name is None:
-            found = await authorization.look_up(store, who.credential, name)
-            if not (
-                found.bucket
-                and authorization.allows(found, who, "ListObjectVersions", None, NO_PARAMETERS)
-            ):
-                unlistable.append(arn)
-    hides_findings = ExpressionWrapper(Q(destination__in=unlistable), BooleanField())
-    return all_links().filter(bucket_id=bucket.id).annotate(hides_findings=hides_findings)
-
-
-async def verify_bucket(
-    store: Store, who: Requester, bucket_name: str, *, repair: bool, everything: bool
-) -> list[Job]:
-    """`verify` each of the bucket's links."""
-    found, bucket = await authorize_listing(store, who, "VerifyReplication", bucket_name)
-
-    # The rules' principal may be able to read older objects that the caller may not.
-    caller = found.caller
-    is_restricted = repair and everything and caller is not None and not caller.is_root
-    user_id = caller.user_id if caller and is_restricted else None
-
-    def queue() -> list[Job]:
-        return [
-            verify(
-                link, repair=repair, everything=everything, actor=actor_of(found), user_id=user_id
-            )
-            for link in all_links().filter(bucket_id=bucket.id)
-        ]
-
-    return await store.control(queue)
+def delegation_of(bucket: BucketView) -> Delegation:
+    """Whom the bucket's rules run as. Those of an earlier release run as its tenant."""
+    rules = bucket.configuration.get(ReplicationConfiguration)
+    return (rules and rules.run_as) or delegating.of_root(bucket.tenant_id)
 
 
 def remote_of(bucket: BucketView, arn: str) -> Remote | None:

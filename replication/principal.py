@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from buckets.configuration.replication import ReplicationConfiguration
 from buckets.values import BucketView
 from core import clock
 from core.errors import AccessDenied, NoSuchBucket
 from objects.access.authorization import check_now_and_at_commit
 from objects.metadata.found import Found, Question
 from objects.store import Store
+from replication.links import delegation_of
 from replication.models import Link
 from tenants.delegation import Delegation
 from tenants.iam import delegating
@@ -16,12 +16,6 @@ from tenants.principal import Caller
 
 # A running job notices a change of its principal's policies after so long.
 MAX_AGE_S = 1.0
-
-
-def delegation_of(bucket: BucketView) -> Delegation:
-    """Whom the bucket's rules run as. Those of an earlier release run as its tenant."""
-    rules = bucket.configuration.get(ReplicationConfiguration)
-    return (rules and rules.run_as) or delegating.of_root(bucket.tenant_id)
 
 
 def is_author(delegation: Delegation, caller: Caller | None) -> bool:

@@ -24,8 +24,9 @@ from objstore_django import statements
 from replication import backlog, links, ordering, source_access
 from replication.changes import Change
 from replication.errors import Down, Refused, Unavailable, reason_of
+from replication.links import delegation_of
 from replication.models import Link, Transfer
-from replication.principal import Principal, delegation_of
+from replication.principal import Principal
 from replication.pump import LARGE_BEGUN, Pump
 from replication.targets.base import Target
 from replication.targets.local import LocalTarget

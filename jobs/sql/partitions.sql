@@ -41,6 +41,9 @@ BEGIN
         EXCEPTION WHEN check_violation THEN
             -- A row of that day went to the DEFAULT partition since it was looked at.
             NULL;
+        WHEN duplicate_table OR unique_violation THEN
+            -- Another host made it meanwhile.
+            NULL;
         END;
     END LOOP;
     RETURN made;

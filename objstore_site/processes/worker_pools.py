@@ -44,7 +44,19 @@ def run_both(concurrency: int | None) -> int:
     """
     sizes = {STORAGE: ["--concurrency", str(concurrency)] if concurrency else [], EXTERNAL: []}
     command = [*python_command("objstore_site.serve"), "worker"]
-    children = [
+    children: list[subprocess.Popen[bytes]] = []
+    is_stopping = False
+
+    def stop(signum: int = 0, frame: FrameType | None = None) -> None:
+        nonlocal is_stopping
+        is_stopping = True
+        for child in children:
+            child.terminate()
+
+    # Before the children exist, so that an early signal does not end this process without them.
+    for one in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(one, stop)
+    children += [
         subprocess.Popen(
             [*command, "--pool", pool, *sizes[pool]],
             # Its own group, so that Ctrl-C reaches it once: Celery abandons its jobs at the second.
@@ -53,13 +65,8 @@ def run_both(concurrency: int | None) -> int:
         )
         for pool in POOLS
     ]
-
-    def stop(signum: int = 0, frame: FrameType | None = None) -> None:
-        for child in children:
-            child.terminate()
-
-    for one in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(one, stop)
+    if is_stopping:
+        stop()
     ended = None
     while ended is None:
         # Another child, the metrics port, may end first.

@@ -8,7 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.configuration.replication import MAX_RULES, ReplicationConfiguration, ReplicationRule
-from replication import links, rules
+from replication import bucket_links, links, rules
 from replication.models import Link
 from rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
 from rest.pagination import PageQuery, page_of, paginate
@@ -133,7 +133,9 @@ class ReplicationStatusView(DataView):
     def get(self, request: Request, bucket: str) -> Response:
         """The lag and the last comparison of each destination."""
         return paginate(
-            call(links.of_bucket, self.requester, bucket), LinkSerializer, self.query(PageQuery)
+            call(bucket_links.of_bucket, self.requester, bucket),
+            LinkSerializer,
+            self.query(PageQuery),
         )
 
 
@@ -142,7 +144,7 @@ class ReplicationFailureListView(DataView):
     @extend_schema(parameters=[PageQuery], responses=page_of(FailedTransferSerializer))
     def get(self, request: Request, bucket: str) -> Response:
         """The changes that a destination has refused or not answered. They are retried."""
-        failing = links.failures(call(links.of_bucket, self.requester, bucket))
+        failing = links.failures(call(bucket_links.of_bucket, self.requester, bucket))
         return paginate(failing, FailedTransferSerializer, self.query(PageQuery))
 
 
@@ -152,5 +154,5 @@ class ReplicationVerifyView(DataView):
     def post(self, request: Request, bucket: str) -> Response:
         """Compare the bucket with each destination. The reports appear in its status."""
         given = self.body(ComparisonSerializer)
-        jobs = [job.id for job in call(links.verify_bucket, self.requester, bucket, **given)]
+        jobs = [job.id for job in call(bucket_links.verify_bucket, self.requester, bucket, **given)]
         return Response({**given, "jobs": jobs}, status=202)

@@ -8,7 +8,8 @@ from buckets import control
 from buckets.configuration.access import BucketPolicy
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from core.errors import AccessDenied
-from replication.principal import Principal, delegation_of
+from replication.links import delegation_of
+from replication.principal import Principal
 from tenants import accounts
 from tenants.administration import iam
 from tenants.callers import load_caller

@@ -6,8 +6,10 @@ import pytest
 
 from core.io.streams import Whole
 from core.names import new_id
+from replication.destination_access import Writer
 from replication.manifest import Manifest
-from replication.receive import receive
+from replication.permissions import INTERNAL
+from replication.receive import commit
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
 
@@ -21,7 +23,8 @@ def test_replicas_are_rebuilt(source, between):
         manifest = Manifest(
             action=action, identity=ids[number], last_modified=moment, size=1, force=True
         )
-        source.run(receive(space.store, source.do(space, "look"), "a", manifest, Whole(b"x")))
+        writer = Writer(source.do(space, "look"), INTERNAL)
+        source.run(commit(space.store, writer, "a", manifest, Whole(b"x")))
 
     source.do(space, "put", "a", b"local")
     for number in (2, 0, 1):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
@@ -53,6 +54,25 @@ def test_who_writes_a_row_of_today_while_its_partition_is_made_is_not_refused(da
 
     assert not refused
     assert statements.rows("SELECT count(*) FROM usage_delta") == [(1,)]
+
+
+@pytest.mark.parametrize("is_today_made", [False, True])
+def test_two_hosts_can_prepare_the_same_days_at_once(database: str, is_today_made: bool):
+    prepare = "SELECT partition_ahead('job_done', 1)"
+    if is_today_made:
+        statements.rows("SELECT partition_ahead('job_done', 0)")
+
+    def second_host() -> int:
+        with psycopg.connect(database) as second:
+            return second.execute(prepare).fetchone()[0]
+
+    with ThreadPoolExecutor(1) as threads:
+        with psycopg.connect(database) as first:
+            assert first.execute(prepare).fetchone()[0] > 0
+            made = threads.submit(second_host)
+            wait_until(lambda: _somebody_waits(database))
+
+        assert made.result() == 0
 
 
 def _somebody_waits(database: str) -> bool:
