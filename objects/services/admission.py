@@ -6,13 +6,13 @@ from core.errors import StoreError
 from objects.access.authorization import check_standing as check_standing
 from objects.access.authorization import find
 from objects.access.requester import Requester
-from objects.access.screening import is_member
-from objects.access.screening import screen as screen
+from objects.access.screening import is_member, screen
 from objects.metadata.found import Found, Question
 from objects.store import Store
 
 # A stranger passes `screen` with these, without having any right in the bucket.
 _OPEN_TO_STRANGERS = frozenset({"CreateBucket", "DeleteObjects", None})
+_READS = frozenset({"GetObject", "HeadObject"})
 
 
 async def admit(
@@ -30,8 +30,7 @@ async def admit(
     known whether a stranger may use the bucket, the service that authorizes the request counts it.
     """
     found = who.found or await _limits(store, who, bucket)
-    # An API hands over a remembered look-up only after `screen` has passed it.
-    if operation is not None and not (who.found and found.is_remembered):
+    if operation is not None and not _is_left_to_service(found, who, operation):
         try:
             screen(found, who, operation, key, version_id)
         except StoreError:
@@ -43,6 +42,32 @@ async def admit(
     elif used is not None and who.found is None:
         who.counted = {used.id}
     await store.limiter.admit(found.caller, used)
+
+
+def may_use_remembered(
+    found: Found, who: Requester, operation: str, key: str | None, version_id: str | None
+) -> bool:
+    """Whether a small write can go on with a remembered look-up. A refusal needs a fresh one."""
+    if not _gains_nothing_from_screening(found):
+        try:
+            screen(found, who, operation, key, version_id)
+        except StoreError:
+            return False
+    return True
+
+
+def _is_left_to_service(found: Found, who: Requester, operation: str) -> bool:
+    if found.is_remembered:
+        return who.found is not None  # `may_use_remembered` has passed it
+    return operation in _READS and _gains_nothing_from_screening(found)
+
+
+def _gains_nothing_from_screening(found: Found) -> bool:
+    """For a request without a large body: the bucket's own tenant uses up no allowance."""
+    caller, bucket = found.caller, found.bucket
+    if caller is None or bucket is None:
+        return False
+    return bucket.rate_limit is None and caller.tenant_id == bucket.tenant_id
 
 
 async def refuse_early(store: Store, who: Requester, operation: str, bucket: str) -> None:

@@ -33,7 +33,7 @@ from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
 from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
-from objects.services.admission import check_standing, screen
+from objects.services.admission import check_standing, may_use_remembered
 from objects.services.presign import MAX_EXPIRES_S, signing_secret
 from objects.store import Store
 from s3.auth import judgement, signature_v2
@@ -266,10 +266,12 @@ class Gate:
         assert claim is not None
         try:
             self._verify(call, claim, payload_hash, remembered.caller)
-            who = Requester(None, call)
-            screen(remembered, who, call.operation.name, call.key, call.query.get("versionId"))
             judgement.check_owner(call, remembered)
         except StoreError:
+            call.signature = call.caller = None
+            return False
+        who, version_id = Requester(None, call), call.query.get("versionId")
+        if not may_use_remembered(remembered, who, call.operation.name, call.key, version_id):
             call.signature = call.caller = None
             return False
         metrics.auth_success.add()

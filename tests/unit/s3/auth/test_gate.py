@@ -121,21 +121,21 @@ async def test_another_tenant_cannot_delete_many(client: Client) -> None:
     assert_refused(response, 403, "AccessDenied")
 
 
-async def test_a_user_may_do_what_the_policy_allows(client: Client, store: FakeStore) -> None:
+async def test_the_gate_refuses_what_no_policy_allows(client: Client, store: FakeStore) -> None:
     policy = compile_policy(
         {
             "Version": "2012-10-17",
             "Statement": {
                 "Effect": "Allow",
-                "Action": "s3:GetObject",
+                "Action": "s3:GetObjectTagging",
                 "Resource": "arn:aws:s3:::bucket/open/*",
             },
         }
     )
     store.callers[asgi.ACCESS_KEY] = asgi.caller(is_root=False, policy=policy)
 
-    inside = await client.signed("GET", "/bucket/open/key")
-    outside = await client.signed("GET", "/bucket/shut/key")
+    inside = await client.signed("GET", "/bucket/open/key?tagging=")
+    outside = await client.signed("GET", "/bucket/shut/key?tagging=")
 
     assert inside.status == 200
     assert_refused(outside, 403, "AccessDenied")
