@@ -32,6 +32,7 @@ _CLUSTER_HBA = f"""\
 local all all trust
 local replication all trust
 host objstore {USER} all scram-sha-256
+host replication {USER} all scram-sha-256
 """
 
 # For one machine shared with everything else; what matters is said beside each value.
@@ -43,7 +44,8 @@ TUNING = {
     "work_mem": "8MB",
     "maintenance_work_mem": "128MB",
     "wal_level": "replica",
-    "max_wal_senders": "2",  # what a base backup takes
+    "max_wal_senders": "10",  # standbys, the WAL archiver, and two for each base backup
+    "max_slot_wal_keep_size": "4GB",  # a stalled WAL archiver or standby cannot fill the disk
     "min_wal_size": "256MB",  # recycled files are written over, not allocated anew
     "max_wal_size": "2GB",  # fewer checkpoints under a burst of small objects
     "checkpoint_timeout": "10min",
