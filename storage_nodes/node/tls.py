@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import hmac
+import re
 import ssl
 import tempfile
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cache
 from ipaddress import ip_address
@@ -17,6 +19,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from core.errors import ConfigurationError
 
 _AUTHORITY = x509.Name.from_rfc4514_string("CN=objstore cluster")
+_HOST_NAME = re.compile(r"([a-z0-9_-]+\.)*[a-z0-9_-]*[a-z_-][a-z0-9_-]*")
 
 
 def authority_pem(secret: bytes) -> str:
@@ -31,13 +34,8 @@ def authority_pem(secret: bytes) -> str:
 
 
 def server_pem(secret: bytes, address: str) -> str:
-    """A new private key and its certificate."""
-    try:
-        names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(address))])
-    except ValueError:
-        raise ConfigurationError(
-            f"TLS between hosts needs an IP address, not {address!r}."
-        ) from None
+    """A new private key and its certificate for a host name, or an IPv4 or IPv6 address."""
+    names = x509.SubjectAlternativeName([_subject_name(address)])
     key = ec.generate_private_key(ec.SECP256R1())
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     return private + _issue(secret, x509.Name.from_rfc4514_string("CN=objstore host"), key, names)
@@ -58,6 +56,18 @@ def client_context(secret: bytes) -> ssl.SSLContext:
     context = ssl.create_default_context()
     context.load_verify_locations(cadata=authority_pem(secret))
     return context
+
+
+def _subject_name(address: str) -> x509.GeneralName:
+    with suppress(ValueError):
+        return x509.IPAddress(ip_address(address.removeprefix("[").removesuffix("]")))
+    with suppress(UnicodeError):
+        name = address.removesuffix(".").encode("idna").decode().lower()
+        if _HOST_NAME.fullmatch(name):
+            return x509.DNSName(name)
+    raise ConfigurationError(
+        f"TLS between hosts needs a host name or an IP address, not {address!r}."
+    )
 
 
 def _authority_key(secret: bytes) -> ec.EllipticCurvePrivateKey:
