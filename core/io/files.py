@@ -23,9 +23,9 @@ def create_durably(path: Path, text: str) -> None:
     _sync_folder(path)
 
 
-def replace_durably(path: Path, text: str) -> None:
-    """The file has this text, whatever it had before."""
-    draft = _draft(path, text)
+def replace_durably(path: Path, text: str, *, like: os.stat_result | None = None) -> None:
+    """The file has this text, whatever it had before; and the owner and mode of `like`."""
+    draft = _draft(path, text, like)
     try:
         draft.replace(path)
     except BaseException:
@@ -34,11 +34,14 @@ def replace_durably(path: Path, text: str) -> None:
     _sync_folder(path)
 
 
-def _draft(path: Path, text: str) -> Path:
+def _draft(path: Path, text: str, like: os.stat_result | None = None) -> Path:
     # mkstemp makes it with mode 0600.
     fd, draft = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
     try:
         with os.fdopen(fd, "w") as out:
+            if like is not None:
+                os.fchown(fd, like.st_uid, like.st_gid)
+                os.fchmod(fd, like.st_mode & 0o777)
             out.write(text)
             out.flush()
             os.fsync(out.fileno())

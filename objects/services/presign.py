@@ -11,12 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import lru_cache
-from pathlib import Path
 from urllib.parse import quote, urlencode
 
 from core import clock, crypto
 from core.config import config
-from core.errors import AccessDenied, ConfigurationError, InvalidArgument
+from core.errors import AccessDenied, InvalidArgument
 from core.signing.sigv4_client import Signer
 from objects.access.authorization import authorize
 from objects.access.parameters import Parameters
@@ -112,12 +111,25 @@ def public_endpoint(console_host: str) -> str:
 def signing_secret(caller: Caller) -> str:
     if is_access_key(caller.key_id):
         return caller.secret
-    key = _presigning_key(config().crypto.master_key_file)
-    return hmac.digest(key, caller.key_id.encode(), "sha256").hex()
+    return _derived_secret(crypto.master_keys().current, caller)
+
+
+def other_signing_secrets(caller: Caller) -> list[str]:
+    """What else may have signed a valid URL, during a rotation of the master key or after one."""
+    if is_access_key(caller.key_id):
+        return []
+    keys, oldest = crypto.master_keys(), clock.timestamp() - MAX_EXPIRES_S
+    return [
+        _derived_secret(one.secret, caller)
+        for one in reversed(keys.generations)
+        if one.secret != keys.current and (one.retired is None or one.retired >= oldest)
+    ]
+
+
+def _derived_secret(master_key: bytes, caller: Caller) -> str:
+    return hmac.digest(_presigning_key(master_key), caller.key_id.encode(), "sha256").hex()
 
 
 @lru_cache(maxsize=8)
-def _presigning_key(master_key_file: Path) -> bytes:
-    if not master_key_file.exists():
-        raise ConfigurationError(f"The master key {master_key_file} is missing.")
-    return hmac.digest(crypto.key_file(master_key_file), b"presigned-url", "sha256")
+def _presigning_key(master_key: bytes) -> bytes:
+    return hmac.digest(master_key, b"presigned-url", "sha256")

@@ -13,6 +13,7 @@ commit checks every revision again (`Operation.rechecked`; ADR 0015).
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, datetime
 
 from core import clock
@@ -26,6 +27,7 @@ from core.errors import (
     InvalidRequest,
     PresignedExpiryOutOfRange,
     RequestTimeTooSkewed,
+    SignatureDoesNotMatch,
     StoreError,
 )
 from core.hashing.checksums import EMPTY_SHA256
@@ -34,7 +36,7 @@ from core.signing import sigv2, sigv4, sigv4_claim
 from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
 from objects.services.admission import check_standing, may_use_remembered
-from objects.services.presign import MAX_EXPIRES_S, signing_secret
+from objects.services.presign import MAX_EXPIRES_S, other_signing_secrets, signing_secret
 from objects.store import Store
 from s3.auth import judgement, signature_v2
 from s3.auth.judgement import may_begin_again
@@ -300,15 +302,10 @@ class Gate:
             sigv2.verify(claim, caller.secret, candidates)
             signature = claim
         else:
-            key = sigv4.verify(
-                claim,
-                signing_secret(caller) if is_presigned and not caller.session else caller.secret,
-                method=call.method,
-                raw_path=call.raw_path,
-                raw_query=call.raw_query,
-                headers=call.headers,
-                payload_hash=payload_hash,
-            )
+            if is_presigned and not caller.session:
+                key = _verify_presigned(call, claim, payload_hash, caller)
+            else:
+                key = _verify_v4(call, claim, payload_hash, caller.secret)
             signature = Signature(claim, key)
         check_standing(caller)
         call.caller = caller
@@ -354,3 +351,30 @@ def _unsupported() -> InvalidRequest:
 
 def _iso(seconds: float) -> str:
     return datetime.fromtimestamp(int(seconds), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _verify_presigned(
+    call: Call, claim: sigv4_claim.Claim, payload_hash: str, caller: Caller
+) -> sigv4.SigningKey:
+    """A URL that the server signed outlives a rotation of the master key."""
+    try:
+        return _verify_v4(call, claim, payload_hash, signing_secret(caller))
+    except SignatureDoesNotMatch:
+        for secret in other_signing_secrets(caller):
+            with suppress(SignatureDoesNotMatch):
+                return _verify_v4(call, claim, payload_hash, secret)
+        raise
+
+
+def _verify_v4(
+    call: Call, claim: sigv4_claim.Claim, payload_hash: str, secret: str
+) -> sigv4.SigningKey:
+    return sigv4.verify(
+        claim,
+        secret,
+        method=call.method,
+        raw_path=call.raw_path,
+        raw_query=call.raw_query,
+        headers=call.headers,
+        payload_hash=payload_hash,
+    )

@@ -96,7 +96,8 @@ def cluster_key() -> NodeKey:
         raise ConfigurationError(f"This cluster has nodes, but {file} is missing. {remedy}")
     key = load_or_create(file)
     known = set(Node.objects.exclude(key_fingerprint="").values_list("key_fingerprint", flat=True))
-    if known and key.fingerprint not in known:
+    # A restored database may know an earlier generation.
+    if known and known.isdisjoint(key.fingerprints):
         raise ConfigurationError(f"{file} is not this cluster's node key. {remedy}")
     return key
 

@@ -1,6 +1,6 @@
 """What one request to a node may do: operation, drive, segment and epoch, for at most a minute.
 
-Form and rules: docs/formats/node-protocol.md §2. Pure; the caller says what time it is.
+Form and rules: docs/formats/node-protocol.md §2. The caller says what time it is.
 """
 
 import hmac
@@ -8,6 +8,7 @@ from hashlib import sha256
 
 from core.errors import CapabilityRefused
 from storage_nodes.formats.shard_name import FileName
+from storage_nodes.node.keyfile import latest
 
 LIFETIME_S = 60
 # Clocks of hosts differ a little; more than this is an operator's problem, and refused.
@@ -17,7 +18,7 @@ SKEW_S = 5
 def issue(secret: bytes, *, operation: str, subject: str, name: FileName | None, now: float) -> str:
     """A capability for one operation on one shard (or, without `name`, on the subject)."""
     claim = f"{_scope(operation, subject, name)}:{int(now) + LIFETIME_S}"
-    return f"{claim}:{_mac(secret, claim)}"
+    return f"{claim}:{_mac(latest(secret).current, claim)}"
 
 
 def check(
@@ -31,7 +32,10 @@ def check(
 ) -> None:
     """CapabilityRefused unless `capability` allows exactly this, now."""
     claim, _, mac = capability.rpartition(":")
-    if not hmac.compare_digest(_mac(secret, claim).encode(), mac.encode()):
+    for key in latest(secret).accepted:
+        if hmac.compare_digest(_mac(key, claim).encode(), mac.encode()):
+            break
+    else:
         raise CapabilityRefused("The capability is not signed with this cluster's key.")
     scope, _, expiry = claim.rpartition(":")
     if scope != _scope(operation, subject, name):

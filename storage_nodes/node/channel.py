@@ -69,6 +69,10 @@ class ChannelServer:
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
 
+    def forget_tickets(self) -> None:
+        """Check each ticket again, because the key has changed."""
+        self._tickets = {}
+
     def _answer(self) -> None:
         operation, ticket_length, offset, length = REQUEST.unpack(self._take(REQUEST.size))
         if operation > WRITE_SYNC or length > MAX_BYTES or offset >= 1 << 62:

@@ -19,11 +19,13 @@ from aiohttp import web
 
 from core.config import Config
 from core.errors import ConfigurationError
+from core.key_files import RELOAD_S, KeyFile, Kind
 from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from storage_nodes.node.http_door import HttpDoor
-from storage_nodes.node.keyfile import load
+from storage_nodes.node.key_routes import KeyRoutes
+from storage_nodes.node.keyfile import latest, load
 from storage_nodes.node.local_door import LocalDoor
 from storage_nodes.node.slot import Slots
 
@@ -63,18 +65,23 @@ async def run(options: NodeOptions, config: Config) -> None:
     )
     http = HttpDoor(options.name, slots, key)
     app = http.application()
-    app.router.add_post("/invitations/{name}", partial(_invitation, options.state))
+    files = {Kind.MASTER: config.crypto.master_key_file, Kind.NODE: options.key_file}
+    app.router.add_post("/invitations/{name}", partial(_invitation, options.state, files))
+    KeyRoutes(options.name, key, files).add_to(app)
     runner = web.AppRunner(app, access_log=None, shutdown_timeout=_STOP_WITHIN_S)
     await runner.setup()
     # The port first: of two daemons started by mistake, the second stops before it touches a drive
     # or the other's socket.
+    keys = latest(key.secret)
     context = _tls_context(key.secret, options.host) if config.nodes.tls else None
     address = await _listen(runner, options.host, options.port, context)
     slots.watch()
     local = LocalDoor(slots, key, options.socket)
     _announce(options, address)
     log.info("node ready", extra={"node": options.name, "address": address})
+    following = asyncio.create_task(_follow_key(key.secret, keys, options.host, context, http))
     await _until(stop, http)
+    following.cancel()
     local.close()
     await runner.cleanup()
     slots.close()
@@ -89,10 +96,27 @@ def _tls_context(secret: bytes, host: str) -> SSLContext:
     return context
 
 
-async def _invitation(state: Path, request: web.Request) -> web.Response:
-    return web.Response(
-        text=await asyncio.to_thread(invitations.take, state, request.match_info["name"])
-    )
+async def _follow_key(
+    secret: bytes, known: KeyFile, host: str, context: SSLContext | None, http: HttpDoor
+) -> None:
+    """Renew the certificate and drop verified tickets whenever a rotation changes the node key."""
+    while True:
+        await asyncio.sleep(RELOAD_S / 2)
+        if (keys := latest(secret)) is known:
+            continue
+        http.forget_tickets()
+        try:
+            if context is not None:
+                tls = importlib.import_module("storage_nodes.node.tls")
+                tls.load_certificate(context, secret, host)
+            known = keys
+        except OSError as error:
+            log.warning("Failed to renew the certificate", extra={"why": str(error)})
+
+
+async def _invitation(state: Path, files: dict[Kind, Path], request: web.Request) -> web.Response:
+    name = request.match_info["name"]
+    return web.Response(text=await asyncio.to_thread(invitations.take, state, name, files.values()))
 
 
 async def _until(stop: asyncio.Event, http: HttpDoor) -> None:

@@ -114,6 +114,12 @@ class HttpDoor:
                 self._discarding.add(task)
                 task.add_done_callback(self._discarding.discard)
 
+    def forget_tickets(self) -> None:
+        """Make open channels refuse what a retired key has signed."""
+        for running in self._channels.values():
+            for server in running.values():
+                server.forget_tickets()
+
     # -- the node -----------------------------------------------------------------------------
 
     async def _health(self, request: web.Request) -> web.Response:

@@ -1,6 +1,7 @@
 """Sealed messages that a node hands out once, to the host that joins with their token."""
 
 import secrets
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -24,12 +25,17 @@ def leave(state: Path, name: str, sealed: str) -> None:
     create_durably(folder / name, sealed)
 
 
-def take(state: Path, name: str) -> str:
-    """Of concurrent callers, the one whose rename succeeds gets it."""
+def take(state: Path, name: str, key_files: Iterable[Path] = ()) -> str:
+    """Of concurrent callers, the one whose rename succeeds gets it.
+
+    An invitation holds a copy of the key files, so it expires when one of them changes.
+    """
     if is_hex(name, 64):
         with suppress(FileNotFoundError):
             file = (state / FOLDER / name).rename(state / FOLDER / secrets.token_hex(8))
-            sealed = "" if _has_expired(file) else file.read_text()
+            written = file.stat().st_mtime
+            is_stale = any(key.exists() and key.stat().st_mtime > written for key in key_files)
+            sealed = "" if is_stale or _has_expired(file) else file.read_text()
             file.unlink()
             if sealed:
                 return sealed

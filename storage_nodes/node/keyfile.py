@@ -3,15 +3,27 @@
 Made once on the first host and copied to the others; nothing in the database can replace it.
 """
 
-import hmac
+from __future__ import annotations
+
 import json
 import secrets
 from dataclasses import dataclass, field
 from pathlib import Path
 from uuid import UUID, uuid4
 
-from core.errors import ConfigurationError
+from core import key_files
 from core.io.files import create_durably
+from core.key_files import Generation, KeyFile, Kind, WatchedKeyFile
+
+
+class FileSecret(bytes):
+    """A node key as it was read, with its file.
+
+    Connections hold their secret for the life of a process. They sign and verify with
+    `latest(secret)`, and so follow a rotation.
+    """
+
+    file: WatchedKeyFile
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -22,21 +34,28 @@ class NodeKey:
     secret: bytes = field(repr=False)
 
     @property
+    def fingerprints(self) -> list[str]:
+        """Of all generations, oldest first."""
+        generations = latest(self.secret).generations
+        return [key_files.fingerprint(one.secret, self.cluster) for one in generations]
+
+    @property
     def fingerprint(self) -> str:
-        return hmac.digest(self.secret, b"fingerprint" + self.cluster.bytes, "sha256").hex()[:16]
+        return self.fingerprints[-1]
+
+
+def latest(secret: bytes) -> KeyFile:
+    """What the file of `secret` holds now. A secret without a file stands for itself."""
+    return secret.file.get() if isinstance(secret, FileSecret) else KeyFile((Generation(secret),))
 
 
 def load(path: Path) -> NodeKey:
     """Read the key; ConfigurationError in one sentence when it cannot be used."""
-    try:
-        stored = json.loads(path.read_text())
-        return NodeKey(cluster=UUID(stored["cluster"]), secret=_secret(stored["key"]))
-    except FileNotFoundError:
-        raise ConfigurationError(f"There is no node key at {path}.") from None
-    except OSError as error:
-        raise ConfigurationError(f"The node key {path} cannot be read: {error.strerror}.") from None
-    except (ValueError, KeyError, TypeError):
-        raise ConfigurationError(f"The node key {path} is damaged.") from None
+    keys = key_files.read(Kind.NODE, path)
+    assert keys.cluster is not None
+    secret = FileSecret(keys.current)
+    secret.file = WatchedKeyFile(Kind.NODE, path, keys)
+    return NodeKey(cluster=keys.cluster, secret=secret)
 
 
 def load_or_create(path: Path) -> NodeKey:
@@ -51,10 +70,3 @@ def create(path: Path, cluster: UUID) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     key = {"cluster": str(cluster), "key": secrets.token_hex(32)}
     create_durably(path, json.dumps(key) + "\n")
-
-
-def _secret(text: str) -> bytes:
-    secret = bytes.fromhex(text)
-    if len(secret) != 32:
-        raise ValueError
-    return secret

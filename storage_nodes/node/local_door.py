@@ -29,7 +29,7 @@ from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node import capability, packets
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
-from storage_nodes.node.keyfile import NodeKey
+from storage_nodes.node.keyfile import NodeKey, latest
 from storage_nodes.node.slot import Slots
 from storage_nodes.stores.base import as_purpose
 
@@ -157,9 +157,11 @@ class _Connection:
             return False
         hello, _ = packets.decode(packet)
         theirs, drive = str(hello["nonce"]), str(hello["drive"])
-        secret = self._key.secret
-        expected = capability.greeting(secret, "client", theirs, ours, drive)
-        if not hmac.compare_digest(expected.encode(), str(hello["mac"]).encode()):
+        for secret in latest(self._key.secret).accepted:
+            expected = capability.greeting(secret, "client", theirs, ours, drive)
+            if hmac.compare_digest(expected.encode(), str(hello["mac"]).encode()):
+                break
+        else:
             self._answer_error(0, CapabilityRefused("The client has the wrong node key."))
             return False
         try:

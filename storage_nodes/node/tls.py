@@ -8,8 +8,9 @@ import ssl
 import tempfile
 from contextlib import suppress
 from datetime import UTC, datetime
-from functools import cache
+from functools import lru_cache
 from ipaddress import ip_address
+from itertools import pairwise
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -17,45 +18,65 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from core.errors import ConfigurationError
+from storage_nodes.node.keyfile import latest
 
 _AUTHORITY = x509.Name.from_rfc4514_string("CN=objstore cluster")
+# OpenSSL refuses chains of more than 100 certificates.
+_MAX_CHAIN = 50
 _HOST_NAME = re.compile(r"([a-z0-9_-]+\.)*[a-z0-9_-]*[a-z_-][a-z0-9_-]*")
 
 
 def authority_pem(secret: bytes) -> str:
-    only_signs = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
-    return _issue(
-        secret,
-        _AUTHORITY,
-        _authority_key(secret),
-        x509.BasicConstraints(ca=True, path_length=0),
-        only_signs,
-    )
+    """The certificate of the authority that signs now."""
+    current = latest(secret).current
+    return _authority(current, signer=current)
 
 
 def server_pem(secret: bytes, address: str) -> str:
-    """A new private key and its certificate for a host name, or an IPv4 or IPv6 address."""
+    """A new private key and its certificate for a host name, or an IPv4 or IPv6 address.
+
+    After a rotation, each authority follows, signed by its predecessor. A client that recorded an
+    earlier one, as in a Redis URL, therefore still accepts the server.
+    """
     names = x509.SubjectAlternativeName([_subject_name(address)])
     key = ec.generate_private_key(ec.SECP256R1())
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
-    return private + _issue(secret, x509.Name.from_rfc4514_string("CN=objstore host"), key, names)
+    used = [one.secret for one in latest(secret).used[-_MAX_CHAIN:]][::-1]
+    own = _issue(used[0], x509.Name.from_rfc4514_string("CN=objstore host"), key, names)
+    return private + own + "".join(_authority(new, signer=old) for new, old in pairwise(used))
 
 
 def server_context(secret: bytes, address: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    load_certificate(context, secret, address)
+    return context
+
+
+def load_certificate(context: ssl.SSLContext, secret: bytes, address: str) -> None:
+    """Give a server a new certificate for its next connections."""
     with tempfile.NamedTemporaryFile("w") as file:
         file.write(server_pem(secret, address))
         file.flush()
         context.load_cert_chain(file.name)
-    return context
 
 
-@cache
 def client_context(secret: bytes) -> ssl.SSLContext:
     """It also trusts the system's authorities, for a node behind a proxy."""
+    return _trusting(latest(secret).accepted)
+
+
+@lru_cache(maxsize=8)
+def _trusting(secrets: tuple[bytes, ...]) -> ssl.SSLContext:
     context = ssl.create_default_context()
-    context.load_verify_locations(cadata=authority_pem(secret))
+    context.load_verify_locations(cadata="".join(_authority(one, signer=one) for one in secrets))
     return context
+
+
+def _authority(secret: bytes, *, signer: bytes) -> str:
+    # All authorities have one name, and such certificates do not count towards the path length.
+    only_signs = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
+    constraints = x509.BasicConstraints(ca=True, path_length=0)
+    return _issue(signer, _AUTHORITY, _authority_key(secret), constraints, only_signs)
 
 
 def _subject_name(address: str) -> x509.GeneralName:

@@ -43,16 +43,14 @@ class HttpNode:
         url = urlsplit(self._address)
         # Channels need a plain socket to the node itself.
         self._is_direct = url.scheme == "http" and not url.path
+        self._uses_tls = url.scheme == "https"
         self.breaker = Breaker(
             url.hostname or "", url.port or (80 if url.scheme == "http" else 443)
         )
         self._pools: dict[tuple[str, UUID], ChannelPool] = {}
         self._session = aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=timeout_s),
-            connector=aiohttp.TCPConnector(
-                limit=_CONNECTIONS_PER_NODE,
-                ssl=tls.client_context(secret) if url.scheme == "https" else True,
-            ),
+            connector=aiohttp.TCPConnector(limit=_CONNECTIONS_PER_NODE),
         )
 
     async def ask(
@@ -78,7 +76,13 @@ class HttpNode:
                 async with (
                     self.breaker.guard(),
                     self._session.request(
-                        method, self._address + path, params=query, data=body, headers=headers
+                        method,
+                        self._address + path,
+                        params=query,
+                        data=body,
+                        headers=headers,
+                        # For each request, because a rotation changes the trusted authorities.
+                        ssl=tls.client_context(self._secret) if self._uses_tls else True,
                     ) as answer,
                 ):
                     self.breaker.has_answered = True

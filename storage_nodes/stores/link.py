@@ -19,7 +19,7 @@ from uuid import UUID
 
 from core.errors import BadFormat, CapabilityRefused, NodeUnreachable, StoreError
 from storage_nodes.formats.shard_name import FileName
-from storage_nodes.node import capability, packets
+from storage_nodes.node import capability, keyfile, packets
 from storage_nodes.node.page import PageView
 
 log = logging.getLogger(__name__)
@@ -216,6 +216,7 @@ def _greet(
         if hello["objstore"] != 1:
             raise BadFormat(f"The node speaks version {hello['objstore']} of the protocol.")
         ours, theirs = secrets.token_hex(16), str(hello["nonce"])
+        secret = keyfile.latest(secret).current
         proof = capability.greeting(secret, "client", ours, theirs, str(drive))
         message = {"drive": str(drive), "nonce": ours, "mac": proof}
         packets.send(sock, packets.encode(message))

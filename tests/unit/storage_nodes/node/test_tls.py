@@ -5,8 +5,10 @@ from contextlib import suppress
 
 import pytest
 
+from core import key_files
 from core.errors import ConfigurationError
-from storage_nodes.node import tls
+from core.key_files import KeyFile, Kind
+from storage_nodes.node import keyfile, tls
 
 SECRET = bytes(range(32))
 
@@ -42,3 +44,24 @@ def test_a_certificate_is_valid_for_its_address_only(address, dialled):
 def test_an_invalid_address_is_refused(address):
     with pytest.raises(ConfigurationError, match="host name or an IP address"):
         tls.server_pem(SECRET, address)
+
+
+def test_certificates_follow_a_rotation(tmp_path):
+    path = tmp_path / "node.key"
+
+    def contexts():
+        secret = keyfile.load_or_create(path).secret
+        return tls.server_context(secret, "host"), tls.client_context(secret)
+
+    first = previous = contexts()
+    keys = key_files.read(Kind.NODE, path)
+    for step in (KeyFile.staged, KeyFile.activated, lambda keys: keys.finished(0)) * 3:
+        keys = step(keys)
+        key_files.install(Kind.NODE, path, keys)
+        server, client = contexts()
+        assert handshake(server, previous[1], "host")
+        assert handshake(previous[0], client, "host")
+        assert handshake(server, first[1], "host")
+        previous = server, client
+    with pytest.raises(ssl.SSLCertVerificationError):
+        handshake(first[0], client, "host")

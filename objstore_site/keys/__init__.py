@@ -1,0 +1,1 @@
+"""Export, import and rotation of the master key and the node key."""
