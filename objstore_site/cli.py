@@ -21,6 +21,7 @@ commands:
   group, role, policy   manage IAM; see also oidc and session
   bucket, drive, jobs   inspect and change buckets, drives and background jobs
   cluster               show status, add hosts, verify data
+  keys                  export, import and rotate the master key and the node key
   doctor                check this host and say how to fix what is wrong
   rebuild               restore a lost database from the drives
   help                  list all management commands

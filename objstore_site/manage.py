@@ -49,6 +49,8 @@ def _refuse_without_store(arguments: list[str]) -> None:
         return
     if arguments[:2] in (["cluster", "init"], ["cluster", "join"]):
         return
+    if arguments[0] == "keys" and arguments[1:2] in ([], ["export"], ["import"]):
+        return
     django.setup()
     if arguments[0] not in get_commands():
         return  # Django reports it and suggests the closest name.

@@ -20,6 +20,7 @@ from kms.models import KmsKey
 from objstore_django import statements
 from objstore_site.hosts import redundancy, sharing
 from objstore_site.hosts.findings import Finding
+from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Drive, Node
@@ -84,6 +85,7 @@ def _keys(config: Config) -> Iterator[Finding]:
             yield Finding(f"{file} is open to all users.", "Run chmod 600 on it.", "warning")
     keyring().verify()
     cluster_key()
+    yield from key_status.check(config)
 
 
 def _kms(config: Config) -> Iterator[Finding]:
