@@ -23,6 +23,8 @@ OFFLINE = {
 }  # fmt: skip
 # What is for a store that does not run: it brings its own database.
 STOPPED = {"rebuild"}
+# The verbs of `cluster` that work without a database.
+WITHOUT_DATABASE = {"init", "join", "set-address", "recover", "patronictl"}
 
 
 def main() -> None:
@@ -47,7 +49,7 @@ def _refuse_without_store(arguments: list[str]) -> None:
     asks_only = not arguments or arguments[0].startswith("-") or {"-h", "--help"} & {*arguments}
     if asks_only or arguments[0] in OFFLINE | STOPPED or config().database.url:
         return
-    if arguments[:2] in (["cluster", "init"], ["cluster", "join"]):
+    if arguments[0] == "cluster" and WITHOUT_DATABASE.intersection(arguments[1:2]):
         return
     if arguments[0] == "keys" and arguments[1:2] in ([], ["export"], ["import"]):
         return

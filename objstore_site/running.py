@@ -8,6 +8,7 @@ Promise: an address given by the environment always wins.
 
 from __future__ import annotations
 
+import importlib
 import json
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -16,6 +17,9 @@ from core import config as configuration
 from core.errors import ConfigurationError
 from core.io.files import replace_durably
 
+# Longer than a failover takes, and shorter than a request may stall.
+FAILOVER_WAIT_S = 20
+
 
 @dataclass(frozen=True, kw_only=True)
 class Servers:
@@ -23,6 +27,17 @@ class Servers:
 
     database_url: str
     redis_url: str
+    # In a cluster, the file that says where the primary is.
+    database_hosts_file: str = ""
+
+    def failover_settings(self, config: configuration.Config) -> dict[str, str]:
+        """The variables with which a process follows the primary."""
+        if not self.database_hosts_file:
+            return {}
+        found = {"OBJSTORE_DATABASE_HOSTS_FILE": self.database_hosts_file}
+        if "OBJSTORE_DATABASE_FAILOVER_WAIT_S" not in config.explicit:
+            found["OBJSTORE_DATABASE_FAILOVER_WAIT_S"] = str(FAILOVER_WAIT_S)
+        return found
 
 
 def servers_file(home: Path) -> Path:
@@ -48,7 +63,11 @@ def read_servers(home: Path) -> Servers | None:
         return None
     except OSError as why:
         raise ConfigurationError(f"{home} cannot be read: {why.strerror}") from why
-    return Servers(database_url=found["database_url"], redis_url=found["redis_url"])
+    return Servers(
+        database_url=found["database_url"],
+        redis_url=found["redis_url"],
+        database_hosts_file=found.get("database_hosts_file", ""),
+    )
 
 
 def reach_running_store() -> None:
@@ -56,18 +75,33 @@ def reach_running_store() -> None:
     current = configuration.config()
     if current.database.url and current.redis.url:
         return
-    left = read_servers(current.home)
+    left = read_servers(current.home) or _servers_of_other_hosts(current)
     if left is None:
         return
+    database = current.database
+    if not database.url:
+        hosts_file = Path(left.database_hosts_file) if left.database_hosts_file else None
+        database = replace(database, url=left.database_url, hosts_file=hosts_file)
     configuration.install(
         replace(
             current,
-            database=replace(current.database, url=current.database.url or left.database_url),
+            database=database,
             redis=replace(current.redis, url=current.redis.url or left.redis_url),
         )
     )
 
 
+def _servers_of_other_hosts(current: configuration.Config) -> Servers | None:
+    """Commands and single roles work on a host of a cluster whose runner is not running."""
+    if not (current.home / "keys" / "members.json").exists():
+        return None
+    # By name: only hosts of a cluster need what it loads.
+    urls = importlib.import_module("objstore_site.ha.urls")
+    found: Servers | None = urls.without_runner(current)
+    return found
+
+
 def reachable(host: str) -> str:
     """An address to connect to, for one to listen on."""
-    return {"0.0.0.0": "127.0.0.1", "::": "[::1]"}.get(host, host)
+    wildcards = {"0.0.0.0": "127.0.0.1", "::": "[::1]"}
+    return wildcards.get(host, f"[{host}]" if ":" in host and "[" not in host else host)

@@ -65,9 +65,20 @@ def parameters(
         "connect_timeout": max(2, int(settings.connect_timeout_s)),
         **SILENCE,
         **given,
+        **current_hosts(settings),
         "target_session_attrs": wanted_host if wanted_host == "primary" else PRIMARY,
         "options": " ".join(filter(None, options)),
     }
+
+
+def current_hosts(settings: Database) -> dict[str, Any]:
+    """The keywords of the hosts file, which replace the URL's; none if it cannot be read."""
+    if settings.hosts_file is None:
+        return {}
+    try:
+        return dict(conninfo_to_dict(settings.hosts_file.read_text()))
+    except (OSError, ValueError, psycopg.ProgrammingError):
+        return {}
 
 
 def connect(

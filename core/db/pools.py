@@ -26,6 +26,7 @@ from psycopg.types.json import set_json_dumps, set_json_loads
 
 from core.config import Database
 from core.db.conninfo import of_data_path, reapply_options
+from core.db.failover import RETRY_EVERY_S, Outage
 from core.db.prepared import Prepared
 from core.db.primary import connect_to_first, split_hosts
 from core.errors import DatabaseUnavailable, SlowDown, UnknownOutcome
@@ -63,7 +64,9 @@ class Lanes:
         misc: int | None = None,
         name: str = "objstore",
     ) -> None:
-        self._conninfos = split_hosts(of_data_path(settings, name))
+        self._settings, self._name = settings, name
+        of_data_path(settings, name)  # refuses a URL that cannot be read
+        self._outage = Outage()
         # The server gives up first, with an answer; this is for when it does not answer at all.
         self._timeout_s = settings.answer_timeout_s + 5
         self._lanes = {
@@ -211,11 +214,21 @@ class Lanes:
             held.uses += 1
             await lane.give_back(held)
 
+    async def _reach_primary(self) -> _Connection:
+        while True:
+            conninfos = split_hosts(of_data_path(self._settings, self._name))
+            try:
+                connection = await connect_to_first(conninfos)
+            except psycopg.OperationalError as why:
+                if not self._outage.may_wait(self._settings.failover_wait_s):
+                    raise _ConnectionLost(is_stale=False, is_unsent=True) from why
+                await asyncio.sleep(RETRY_EVERY_S)
+            else:
+                self._outage.end()
+                return connection
+
     async def _connect(self) -> _Held:
-        try:
-            connection = await connect_to_first(self._conninfos)
-        except psycopg.OperationalError as why:
-            raise _ConnectionLost(is_stale=False, is_unsent=True) from why
+        connection = await self._reach_primary()
         connection.prepare_threshold = 0
         try:
             async with asyncio.timeout(self._timeout_s):

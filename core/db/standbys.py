@@ -14,6 +14,9 @@ from core.wording import counted
 log = logging.getLogger(__name__)
 
 MAX_WAIT_S = 10.0
+# A terminated commit becomes visible. Where failovers are automatic, a primary that is cut off must
+# have been demoted by then, or a read could return what the next primary does not have.
+MAX_WAIT_WITH_FAILOVER_S = 25.0
 
 STANDBYS = """
     SELECT current_setting('synchronous_standby_names'),

@@ -9,36 +9,45 @@ import secrets
 import socket
 from collections.abc import Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address
 from pathlib import Path
 
+import msgspec
 import urllib3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from msgspec.structs import replace as replace_fields
 
 from core.config import Config
 from core.errors import ConfigurationError
 from core.io.files import replace_durably
-from objstore_site.hosts import membership
+from objstore_site.ha import roster as rosters
+from objstore_site.ha import urls
+from objstore_site.ha.site import Site
+from objstore_site.hosts import membership, network
 from objstore_site.hosts.membership import Membership
 from objstore_site.local.drives import remember_drives, validate_drives
 from objstore_site.local.home import Home
 from storage_nodes.node import invitations, tls
 from storage_nodes.node.keyfile import load_or_create
 
-_TOKEN = re.compile(r"([0-9a-f]{64})@([0-9.]{7,15}):([0-9]{1,5})(/tls)?")
-_MAX_INVITATION_BYTES = 64 << 10
+_TOKEN = re.compile(r"([0-9a-f]{64})@([0-9a-z.-]{1,253}|\[[0-9a-f:.]{2,45}\]):([0-9]{1,5})(/tls)?")
+_MAX_INVITATION_BYTES = 1 << 20
 # Each key seals one message.
 _NONCE = bytes(12)
 
 
-def init(config: Config, address: str, zone: str, *, use_tls: bool = False) -> Membership:
-    """Make this home, new or in use, the first host. It takes effect at the next start."""
+def init(
+    config: Config, address: str, zone: str, *, use_tls: bool = False, use_ha: bool = True
+) -> Membership:
+    """Make this home, new or in use, the first host. It takes effect at the next start.
+
+    Run again, it changes the address and the zone, but not whether the cluster is highly available.
+    """
     known = membership.read(config.home)
     if known and known.node:
         raise ConfigurationError("This host has already joined a cluster.")
     made = Membership(
-        address=_own_address(address),
+        address=network.own_address(address),
         zone=_zone(zone),
         password=known.password if known else secrets.token_hex(24),
         database_url=config.database.url if "DATABASE_URL" in config.explicit else "",
@@ -46,11 +55,19 @@ def init(config: Config, address: str, zone: str, *, use_tls: bool = False) -> M
     )
     if known and bool(known.authority) != use_tls:
         raise ConfigurationError("Whether hosts use TLS cannot be changed after `cluster init`.")
+    if known and known.is_ha and (made.database_url or not use_ha):
+        raise ConfigurationError("This cluster is highly available, which cannot be turned off.")
     Home(config.home).prepare()
     if use_tls:
         made = replace(
             made, authority=tls.authority_pem(load_or_create(config.nodes.key_file).secret)
         )
+    if known.is_ha if known else use_ha and not made.database_url:
+        made = made.for_ha()
+        if known is None:
+            site = Site(config, made)
+            roster = rosters.founded_by(site.profile, is_ha=True)
+            rosters.write(config.home, replace_fields(roster, postgres_major=site.postgres_major))
     membership.write(config.home, made)
     return made
 
@@ -58,15 +75,26 @@ def init(config: Config, address: str, zone: str, *, use_tls: bool = False) -> M
 def issue_token(config: Config, node_address: str | None) -> str:
     """`node_address` is where the database says that this host's first node listens."""
     host = membership.read(config.home)
-    if host is None or not node_address or f"//{host.address}:" not in node_address:
+    if (
+        host is None
+        or not node_address
+        or f"//{network.bracketed(host.address)}:" not in node_address
+    ):
         raise ConfigurationError("Run `objstore cluster init` and restart the store first.")
     secret = secrets.token_bytes(32)
-    invitation = {
+    invitation: dict[str, object] = {
         "keys": {name: file.read_text() for name, file in _key_files(config).items()},
         "database_url": host.shared_database_url,
         "redis_url": host.shared_redis_url,
         "authority": host.authority,
     }
+    if roster := rosters.read(config.home):
+        invitation["roster"] = msgspec.to_builtins(roster)
+    if roster and host.is_ha:
+        # The URLs are for hosts of earlier releases, which know nothing of the roster.
+        servers = urls.direct(Site(config, host), roster)
+        invitation |= {"database_url": servers.database_url, "redis_url": servers.redis_url}
+        invitation |= {"password": host.password, "own_redis_url": host.redis_url}
     sealed = _cipher(secret).encrypt(_NONCE, json.dumps(invitation).encode(), None)
     state = config.home / "nodes" / membership.node_name(config.home)
     invitations.leave(state, _name(secret), sealed.hex())
@@ -93,7 +121,9 @@ def join(
             raise ConfigurationError(
                 f"{path} is not a directory. Mount the disk there, or create it."
             )
-    address = _own_address(address or _address_towards(match[2], int(match[3])))
+    address = network.own_address(
+        address or network.address_towards(match[2].strip("[]"), int(match[3]))
+    )
     home.prepare()
     node = f"{'https' if match[4] else 'http'}://{match[2]}:{match[3]}"
     invitation = json.loads(_fetch(bytes.fromhex(match[1]), node))
@@ -106,8 +136,17 @@ def join(
         redis_url=invitation["redis_url"],
         authority=invitation["authority"],
     )
+    if "password" in invitation:
+        made = replace(
+            made,
+            password=invitation["password"],
+            database_url="",
+            redis_url=invitation["own_redis_url"],
+        ).for_ha()
     # First, so that an interrupted join cannot start as a cluster of its own.
     membership.write(config.home, made)
+    if "roster" in invitation:
+        rosters.write(config.home, msgspec.convert(invitation["roster"], rosters.Roster))
     remember_drives(config.home, paths)
     for name, file in files.items():
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -157,22 +196,3 @@ def _zone(text: str) -> str:
     if not (0 < len(text.strip()) <= 64 and text.isprintable()):
         raise ConfigurationError("A zone's name has 1 to 64 printable characters.")
     return text.strip()
-
-
-def _own_address(text: str) -> str:
-    try:
-        address = IPv4Address(text.strip())
-        if address.is_unspecified or address.is_multicast:
-            raise ValueError(text)
-        with socket.socket() as probe:
-            probe.bind((str(address), 0))
-    except (ValueError, OSError):
-        raise ConfigurationError(f"{text} is not an IPv4 address of this host.") from None
-    return str(address)
-
-
-def _address_towards(host: str, port: int) -> str:
-    """Connecting a UDP socket only chooses a route; it sends nothing."""
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.connect((host, port))
-        return str(probe.getsockname()[0])

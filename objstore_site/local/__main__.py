@@ -5,9 +5,10 @@ from __future__ import annotations
 import argparse
 import errno
 import importlib
+import os
 import sys
 
-from core.config import apply_flags, config
+from core.config import apply_flags, config, environment
 from core.errors import ConfigurationError
 from core.settings.flags import consume_flags, settings_parser
 from core.settings.sources import RawValue
@@ -20,13 +21,15 @@ def main() -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
     arguments = _parser().parse_intermixed_args()
+    inherited = environment()
     try:
         consume_flags(sys.argv[1:])
         membership.apply()
         _default_empty_hosts()
         # Loaded here, where a package that is not installed can be named in a sentence.
         runner = importlib.import_module("objstore_site.local.runner")
-        runner.run(config(), terminal, arguments.drives)
+        if runner.run(config(), terminal, arguments.drives):
+            os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], inherited)
     except Complaint as why:
         terminal.complain(str(why))
     except ConfigurationError as why:

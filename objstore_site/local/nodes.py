@@ -12,10 +12,12 @@ from django.core.management.base import CommandError
 from django.db import transaction
 
 from core.config import Config
-from objstore_site.hosts import membership
+from core.errors import InvalidRequest
+from objstore_site.ha.site import Site
+from objstore_site.hosts import membership, removal
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
 from storage_nodes.cluster import policy_record, registration
-from storage_nodes.models import Drive
+from storage_nodes.models import Drive, Node
 from storage_nodes.node import added_drives
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import DriveRefused, read_identity
@@ -42,6 +44,7 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     present: list[int] = []
     with transaction.atomic():
         is_new_store = not Drive.objects.exists()
+        is_joining = bool(host and host.node) and not Node.objects.filter(name=name).exists()
         for number, drives in layout.items():
             name = membership.node_name(config.home, number)
             present += registration.register_node(
@@ -51,6 +54,11 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
                 socket=(config.nodes.socket_dir / f"{name}.sock").absolute(),
                 drives=drives,
             ).drives.values()
+        if is_joining:
+            own = list(Node.objects.filter(name=name))
+            # Drives whose data exists nowhere else stay listed, in case they can be mounted again.
+            with suppress(InvalidRequest):
+                removal.give_up(removal.replaced_nodes(Site.of(config), own), actor=actor)
         if is_new_store:
             policy_record.choose(actor=actor)
         if paths:

@@ -95,6 +95,7 @@ def _inherited(config: Config, home: Home, servers: Servers) -> dict[str, str]:
     """What every process of the store inherits."""
     return environment(
         {
+            **servers.failover_settings(config),
             "OBJSTORE_HOME": str(home.path),
             "DATABASE_URL": servers.database_url,
             "REDIS_URL": servers.redis_url,

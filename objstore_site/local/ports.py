@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
+from contextlib import suppress
 
 import psutil
 
 from core.config import Config
-from objstore_site.hosts import membership
+from objstore_site.hosts import membership, network
 from objstore_site.local.complaint import Complaint
 
 
@@ -19,7 +20,8 @@ def ports(config: Config) -> Iterator[tuple[str, str, int]]:
     yield "OBJSTORE_METRICS_PORT", config.metrics.host, config.metrics.port
     for number in range(config.cluster.nodes):
         yield "OBJSTORE_NODE_PORT", config.nodes.host, config.nodes.port + number
-    if host := membership.read(config.home):
+    # With high availability, the roster decides which servers this host runs.
+    if (host := membership.read(config.home)) and not host.is_ha:
         if not config.database.url:
             yield "DATABASE_URL", host.address, membership.POSTGRES_PORT
         if not config.redis.url:
@@ -35,12 +37,14 @@ def refuse_taken_ports(config: Config) -> None:
         if port in seen:
             raise Complaint(f"{variable} and {seen[port]} both use port {port}.")
         seen[port] = variable
-        why = _why_not(host, port)
+        why = why_not(host, port)
         if why:
             raise Complaint(f"Port {port} on {host} cannot be used: {why}. Set {variable}.")
 
 
-def _why_not(host: str, port: int) -> str | None:
+def why_not(host: str, port: int) -> str | None:
+    with suppress(OSError):
+        host = network.listening_ip(host)
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     with socket.socket(family, socket.SOCK_STREAM) as probe:
         # As our servers do: connections of a store that just ended do not count.

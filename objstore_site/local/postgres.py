@@ -79,13 +79,16 @@ class EmbeddedPostgres:
         settings: dict[str, str] | None = None,
         shared: Membership | None = None,
         pem: str = "",
+        is_private: bool = False,
     ) -> None:
+        """With `is_private`, a shared server gets its password but stays off the network."""
         assert len(str(sockets)) <= LONGEST_SOCKET_DIRECTORY, sockets
         self.data = data
         self.sockets = sockets
         self.log = log
         self.shared = shared
         self._pem = pem
+        self._is_private = is_private
         self.settings = {**TUNING, **(settings or {})}
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
 
@@ -177,7 +180,7 @@ class EmbeddedPostgres:
 
     def _launch(self, account: privileges.Account | None) -> subprocess.Popen[bytes]:
         options = {**self.settings, "unix_socket_directories": str(self.sockets)}
-        if self.shared is not None:
+        if self.shared is not None and not self._is_private:
             # initdb's own file trusts connections from loopback.
             rules = self.data / "cluster_hba.conf"
             rules.write_text(

@@ -29,6 +29,9 @@ FETCHED = Path(sys.prefix) / "servers"
 if not FETCHED.exists() and (sys.prefix == sys.base_prefix or not os.access(sys.prefix, os.W_OK)):
     # Installed outside a virtual environment, or by another user.
     FETCHED = Path(os.path.expanduser("~/.local/share/objstore/servers"))
+# Only hosts of a highly available cluster need it.
+ETCD_PACKAGES = ("etcd 3.*",)
+ETCD_FETCHED = FETCHED.with_name("servers-etcd")
 FETCHED_WITHIN_S = 900
 ATTEMPTS = 3
 
@@ -71,6 +74,25 @@ def redis_server() -> Path:
             " redis-server), or set REDIS_URL."
         )
     return Path(found)
+
+
+@cache
+def etcd() -> Path:
+    """The program etcd. Raises RuntimeError, which says what to install."""
+    why = fetch(ETCD_FETCHED, ETCD_PACKAGES)
+    if not why:
+        return ETCD_FETCHED / "bin/etcd"
+    found = shutil.which("etcd")
+    if found is None:
+        raise RuntimeError(
+            f"There is no etcd for this cluster ({why}): install one (Debian: apt install"
+            " etcd-server, then disable its service)."
+        )
+    return Path(found)
+
+
+def is_etcd_fetched() -> bool:
+    return are_fetched(ETCD_FETCHED, ETCD_PACKAGES)
 
 
 def fetch(directory: Path, packages: Sequence[str]) -> str:

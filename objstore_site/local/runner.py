@@ -8,22 +8,26 @@ acknowledged object.
 
 from __future__ import annotations
 
+import importlib
 import os
+import re
 import select
 import signal
 import subprocess
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from time import monotonic
 from types import FrameType
+from typing import TYPE_CHECKING
 
 from core.config import Config
 from core.tls import server_context
 from objstore_site.hosts import membership
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
-from objstore_site.local.complaint import Complaint
+from objstore_site.local.complaint import Complaint, RestartNeeded
 from objstore_site.local.drives import remembered_drives, validate_drives
 from objstore_site.local.home import Home
 from objstore_site.local.plan import NODES, Plan
@@ -36,7 +40,17 @@ from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import forget_servers, write_servers
 from storage_nodes.node import system_disk
 
+if TYPE_CHECKING:
+    from objstore_site.ha.servers import ClusterServers
+
 READY_WITHIN_S = 180.0
+# In a cluster, the jobs that would make a gateway ready may have to run on this host.
+BACKGROUND_AFTER_S = 20.0
+REPORT_EVERY_S = 10.0
+PREPARATIONS_IN_A_CLUSTER = 10
+_LOST_DATABASE = re.compile(
+    r"database is unreachable|read-only transaction|connection", re.IGNORECASE
+)
 # A process that dies this often before the store is ready will not get better by itself.
 DEATHS_BEFORE_READY = 3
 ORPHANS_GRACE_S = 1.0
@@ -51,18 +65,26 @@ class StopRequested(BaseException):
 class Runner:
     """One run of one store."""
 
-    def __init__(self, config: Config, terminal: Terminal, drives: Sequence[Path]) -> None:
+    def __init__(
+        self,
+        config: Config,
+        terminal: Terminal,
+        drives: Sequence[Path],
+        cluster: ClusterServers | None = None,
+    ) -> None:
         self.config = config
+        self.cluster = cluster
         self.drives = drives
         self.terminal = terminal
         self.home = Home(config.home)
-        self.servers: LocalServers | None = None
+        self.servers: LocalServers | ClusterServers | None = None
         self.plan: Plan | None = None
         self.children: list[Child] = []
         self._stops = 0
         self._interruptible = False
         self._wakeup = -1
         self._took_requests = False
+        self.wants_restart = False
 
     def run(self) -> None:
         """Start everything and stay until told to stop."""
@@ -78,22 +100,29 @@ class Runner:
             self._supervise()
         except StopRequested:
             pass
+        except RestartNeeded:
+            self._took_requests = False  # the journal belongs to the recovery now
+            self.wants_restart = True
         finally:
             self._interruptible = False
             self._stop()
+        self.wants_restart = self.wants_restart and not self._stops
 
     def _start(self) -> None:
         terminal, home = self.terminal, self.home
         terminal.say(f"Starting the store in {home.path}")
         is_first_start = not home.credentials.exists()
         self._warn_of_unlikely_drives()
-        self.servers = LocalServers.of(self.config, home)
+        self.servers = self.cluster or LocalServers.of(self.config, home)
         if self.servers.lack_programs():
             terminal.step("servers", "fetching PostgreSQL and Redis from conda-forge")
         credentials.make_secret_key(self.config)
+        if self.cluster is not None:
+            self._join_cluster(self.cluster)
         self.plan = plan = Plan(self.config, home, self.servers.addresses())
         plan.fork_server.begin()  # it loads meanwhile
-        self.servers.start()
+        if self.cluster is None:
+            self.servers.start()
         write_servers(home.path, self.servers.addresses())
         terminal.step("servers", self.servers.described())
 
@@ -113,9 +142,10 @@ class Runner:
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
         self._launch(plan.doors())
-        self._wait_until_ready()
+        background = plan.background()
+        self._wait_until_ready(background)
         terminal.step("gateway", "ready")
-        self._launch(plan.background())
+        self._launch(background)
         terminal.step("background", "worker, beat, console and metrics started")
         if membership.has_joined(home.path):
             terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
@@ -132,6 +162,32 @@ class Runner:
         )
         if not paths and (shortage := home.lacks_room(self.config.nodes)):
             terminal.say(shortage)
+
+    def _join_cluster(self, cluster: ClusterServers) -> None:
+        """Start this host's share of the servers, and wait for the database without a limit."""
+        cluster.start()
+        if cluster.is_paused:
+            self._pause(cluster)
+        self._wait_for_database(cluster)
+
+    def _pause(self, cluster: ClusterServers) -> None:
+        """Offer the drives to a recovery. Ends with `RestartNeeded` when that is over."""
+        self.terminal.step("cluster", "paused until `objstore cluster recover` has finished")
+        self._launch(cluster.pause())
+        while True:
+            self._restart_the_dead()
+            self._sleep(LOOK_EVERY_S)
+
+    def _wait_for_database(self, cluster: ClusterServers) -> None:
+        report_at = monotonic() + REPORT_EVERY_S
+        while True:
+            self._restart_the_dead()
+            if not (awaited := cluster.waiting_for()):
+                return
+            if monotonic() > report_at:
+                report_at = monotonic() + REPORT_EVERY_S
+                self.terminal.step("cluster", f"waiting for {awaited}")
+            self._sleep(0.2)
 
     def _warn_of_unlikely_drives(self) -> None:
         """Before anything is formatted. A known drive that is missing is not created again."""
@@ -151,25 +207,42 @@ class Runner:
             child.start()
 
     def _prepare_database(self, preparing: Child) -> None:
-        self._launch([preparing])
-        assert preparing.process is not None
-        try:
-            code = preparing.process.wait(READY_WITHIN_S)
-        except subprocess.TimeoutExpired:
-            raise Complaint("Preparing the database timed out; see prepare.log.") from None
-        self.children.remove(preparing)
-        if code != 0:
-            raise Complaint(f"The database cannot be prepared: {preparing.last_words()}")
+        """A migration takes as long as it takes. One that a failover ends is begun again."""
+        for attempts_left in reversed(range(PREPARATIONS_IN_A_CLUSTER if self.cluster else 1)):
+            if self._run_to_its_end(preparing) == 0:
+                break
+            if not (attempts_left and self.cluster and _lost_the_database(preparing)):
+                raise Complaint(f"The database cannot be prepared: {preparing.last_words()}")
+            self._wait_for_database(self.cluster)
         self.terminal.step("database", "migrated; nodes, drives and access key registered")
 
-    def _wait_until_ready(self) -> None:
+    def _run_to_its_end(self, preparing: Child) -> int:
+        assert self.servers is not None
+        self._launch([preparing])
+        assert preparing.process is not None
+        began = report_at = monotonic()
+        while True:
+            with suppress(subprocess.TimeoutExpired):
+                code = preparing.process.wait(LOOK_EVERY_S)
+                self.children.remove(preparing)
+                return code
+            self._failing_softly(self.servers.start_again)
+            if monotonic() > report_at + 3 * REPORT_EVERY_S:
+                report_at = monotonic()
+                self.terminal.step("database", f"still migrating after {report_at - began:.0f} s")
+
+    def _wait_until_ready(self, background: list[Child]) -> None:
+        """A host of a cluster waits for the others without a limit, and may start `background`."""
         deadline = monotonic() + READY_WITHIN_S
         said = 0
-        while reason := _unready(self.config):
+        while reason := _unready(self.config, timeout_s=2 if self.cluster else 10):
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
-            if monotonic() > deadline:
+            if self.cluster is None and monotonic() > deadline:
                 raise Complaint(f"The gateway did not become ready: {reason}.")
+            if self.cluster and monotonic() - deadline + READY_WITHIN_S > BACKGROUND_AFTER_S:
+                self._launch(background)
+                background.clear()
             waited = int(monotonic() - deadline + READY_WITHIN_S) // 5
             if waited > said:
                 said = waited
@@ -178,6 +251,8 @@ class Runner:
 
     def _give_up_on_the_hopeless(self) -> None:
         for child in self.children:
+            if child.deaths and self.cluster and _lost_the_database(child):
+                child.deaths = 1
             if child.deaths >= DEATHS_BEFORE_READY:
                 raise Complaint(f"{child.name} keeps exiting. Last output: {child.last_words()}")
 
@@ -276,21 +351,37 @@ class Runner:
             os.read(self._wakeup, 4096)
 
 
-def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ()) -> None:
-    """Check what was given, then run."""
+def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ()) -> bool:
+    """Check what was given, then run. Returns whether the store wants to be started again."""
     drives = validate_drives(config.home, drive_arguments)
     if drives or remembered_drives(config.home):
         config = replace(config, cluster=replace(config.cluster, nodes=1))
     refuse_unusable_settings(config)
     server_context(config.tls)  # Reject an unusable certificate before anything starts.
-    if config.database.url:
+    cluster = _cluster_servers(config)
+    if config.database.url and cluster is None:
         safety.refuse_unsafe_database(config)
-    if config.redis.url:
+    if config.redis.url and cluster is None:
         safety.refuse_absent_redis(config)
-    Runner(config, terminal, drives).run()
+    runner = Runner(config, terminal, drives, cluster)
+    runner.run()
+    return runner.wants_restart
 
 
-def _unready(config: Config) -> str:
+def _cluster_servers(config: Config) -> ClusterServers | None:
+    if membership.read(config.home) is None:
+        return None
+    # By name: a single store needs nothing of what it loads.
+    servers = importlib.import_module("objstore_site.ha.servers")
+    found: ClusterServers | None = servers.ClusterServers.of(config)
+    return found
+
+
+def _lost_the_database(child: Child) -> bool:
+    return _LOST_DATABASE.search(child.last_words()) is not None
+
+
+def _unready(config: Config, timeout_s: float) -> str:
     """What the gateway says it lacks; empty when it can serve."""
-    status, reason = probe_gateway(config, timeout_s=10)
+    status, reason = probe_gateway(config, timeout_s)
     return "" if status == 200 else reason.strip()

@@ -21,6 +21,12 @@ SPARE_CONNECTIONS = 30
 SHARED_BY_HOSTS = 6
 
 
+def max_connections(config: Config) -> int:
+    """The limit of an embedded PostgreSQL."""
+    allowed = max(100, connections_needed(config) + SPARE_CONNECTIONS)
+    return allowed * SHARED_BY_HOSTS if membership.read(config.home) else allowed
+
+
 @dataclass
 class LocalServers:
     """PostgreSQL and Redis of one home; None where an address was given."""
@@ -33,10 +39,7 @@ class LocalServers:
     def of(cls, config: Config, home: Home) -> LocalServers:
         """What this configuration asks for."""
         sockets = home.sockets()
-        allowed = max(100, connections_needed(config) + SPARE_CONNECTIONS)
         host = membership.read(home.path)
-        if host is not None:
-            allowed *= SHARED_BY_HOSTS
         pem = ""
         if host and host.authority:
             # By name: without TLS, the runner does not need the cryptography package.
@@ -46,7 +49,7 @@ class LocalServers:
             home.database,
             sockets / "postgresql",
             log=home.logs / "postgresql.log",
-            settings={"max_connections": str(allowed)},
+            settings={"max_connections": str(max_connections(config))},
             shared=host,
             pem=pem,
         )

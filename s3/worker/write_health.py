@@ -8,8 +8,9 @@ from time import monotonic
 
 import psycopg
 
+from core.config import config
 from core.db.pools import Lanes
-from core.db.standbys import StandbyWaits
+from core.db.standbys import MAX_WAIT_S, MAX_WAIT_WITH_FAILOVER_S, StandbyWaits
 from core.errors import QuorumNotMet, RequestStalled, StoreError
 from s3.worker.health import Readiness
 
@@ -45,7 +46,8 @@ class WriteHealth:
 
         Meanwhile, end the commits that wait too long for a standby.
         """
-        standby_waits = StandbyWaits(lanes)
+        fails_over = config().database.hosts_file is not None
+        standby_waits = StandbyWaits(lanes, MAX_WAIT_WITH_FAILOVER_S if fails_over else MAX_WAIT_S)
         while True:
             await asyncio.sleep(_CHECK_EVERY_S)
             try:

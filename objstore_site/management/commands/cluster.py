@@ -11,7 +11,9 @@ from core.config import config
 from objects.services.tiers import verification
 from objects.tiers.registered import remote_names
 from objstore_django.commands import ACTOR, Answer, Options
-from objstore_site.hosts import joining, membership
+from objstore_site.ha import selection
+from objstore_site.ha.site import Site
+from objstore_site.hosts import commands, joining, membership
 from objstore_site.local.complaint import Complaint
 from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.management.commands import cluster
@@ -32,6 +34,11 @@ class Command(cluster.Command):
         ).add_argument("policy", nargs="?", help="ec-K-M or rep-N; auto lets the store choose")
         init = self.verb("init", self.init, "Make this host the first of a cluster.")
         init.add_argument("--tls", action="store_true", help="encrypt all traffic between hosts")
+        init.add_argument(
+            "--no-ha",
+            action="store_true",
+            help="run the database on this host only, without Patroni",
+        )
         self.verb("token", self.token, "Print a token with which one host can join in 30 minutes.")
         join = self.verb("join", self.join, "Add this host to the cluster that issued the token.")
         join.add_argument("token")
@@ -40,13 +47,14 @@ class Command(cluster.Command):
             verb.add_argument(
                 "--address",
                 required=verb is init,
-                help="this host's IPv4 address on the cluster's network",
+                help="this host's IP address or name on the cluster's network",
             )
             verb.add_argument(
                 "--zone",
                 default=socket.gethostname(),
                 help="failure domain; default: the host's name",
             )
+        commands.declare(self)
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
@@ -88,7 +96,13 @@ class Command(cluster.Command):
         return default_policy.describe()
 
     def init(self, options: Options) -> Answer:
-        joining.init(config(), options["address"], options["zone"], use_tls=options["tls"])
+        joining.init(
+            config(),
+            options["address"],
+            options["zone"],
+            use_tls=options["tls"],
+            use_ha=not options["no_ha"],
+        )
         return "Now start or restart `objstore run`, then get an `objstore cluster token` per host."
 
     def token(self, options: Options) -> Answer:
@@ -103,4 +117,7 @@ class Command(cluster.Command):
         )
         if options["json"]:
             return {"node": host.node, "address": host.address, "zone": host.zone}
-        return f"Joined as {host.node} at {host.address}. Now start `objstore run`."
+        site = Site.of(config())
+        former = site and selection.predecessor(site.stored_roster(), site.profile)
+        replacing = f", in place of {former.name}" if former else ""
+        return f"Joined as {host.node} at {host.address}{replacing}. Now start `objstore run`."

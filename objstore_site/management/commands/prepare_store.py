@@ -22,6 +22,7 @@ from core.config import Config, config
 from jobs import partitions
 from objstore_site import functions
 from objstore_site.hosts import membership
+from objstore_site.hosts.network import bracketed
 from objstore_site.local import credentials
 from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
@@ -73,7 +74,7 @@ class Command(BaseCommand):
         keyring().prepare()
         credentials.make_secret_key(current)
         scheme = "https" if current.nodes.tls else "http"
-        address = options["node_address"] or f"{scheme}://{current.nodes.host}:{{port}}"
+        address = options["node_address"] or f"{scheme}://{bracketed(current.nodes.host)}:{{port}}"
         devices = None
         if options["nodes"] or paths:
             home.run.mkdir(mode=0o711, parents=True, exist_ok=True)

@@ -24,6 +24,8 @@ from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
 from journal.rebuild.server import serve
 from objstore_events.recovery import restore_queue
+from objstore_site.ha import recovery
+from objstore_site.ha.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
@@ -98,6 +100,10 @@ class Command(BaseCommand):
         home = Home(config().home)
         home.prepare()
         home.lock()
+        site = Site.of(config())
+        site = site if site and site.membership.is_ha else None
+        if site:
+            recovery.require_lost_database(site)
         servers = LocalServers.of(config(), home)
         if servers.postgres is None:
             raise ConfigurationError("No database is configured. Set DATABASE_URL.")
@@ -113,6 +119,8 @@ class Command(BaseCommand):
             servers.stop()
         if done.returncode:
             sys.exit(done.returncode)
+        if site:
+            recovery.adopt_new_database(site)
 
 
 def home_drives(home: Path) -> list[Path]:

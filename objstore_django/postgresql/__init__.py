@@ -1,0 +1,1 @@
+"""Django's PostgreSQL backend for a cluster whose primary can move."""

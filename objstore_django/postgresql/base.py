@@ -1,0 +1,30 @@
+"""Looks up the database's hosts for each new connection, and waits out a failover."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+import psycopg
+from django.db.backends.postgresql import base
+
+from core.config import config
+from core.db import conninfo
+from core.db.failover import RETRY_EVERY_S, Outage
+
+_OUTAGE = Outage()
+
+
+class DatabaseWrapper(base.DatabaseWrapper):
+    def get_new_connection(self, conn_params: dict[str, Any]) -> Any:
+        settings = config().database
+        while True:
+            try:
+                made = super().get_new_connection(conn_params | conninfo.current_hosts(settings))
+            except psycopg.OperationalError:
+                if not _OUTAGE.may_wait(settings.failover_wait_s):
+                    raise
+                time.sleep(RETRY_EVERY_S)
+            else:
+                _OUTAGE.end()
+                return made

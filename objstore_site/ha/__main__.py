@@ -1,0 +1,108 @@
+"""The agent's process and its HTTP interface, which only hosts of the cluster can use."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import suppress
+
+import aiohttp
+import msgspec
+from aiohttp import web
+from msgspec.structs import replace
+
+from core.config import config
+from core.errors import StoreError
+from core.observability import logs
+from objstore_site.ha import certificates, members
+from objstore_site.ha.agent import Agent
+from objstore_site.ha.etcd import EtcdError
+from objstore_site.ha.reports import Report, view_file
+from objstore_site.ha.roster import Roster
+from objstore_site.ha.site import Site
+from objstore_site.hosts.network import listening_ip
+
+
+class Endpoints:
+    """Every request is answered with the agent's report, or with the reason for a refusal."""
+
+    def __init__(self, agent: Agent) -> None:
+        self._agent = agent
+
+    async def handle(self, request: web.Request) -> web.Response:
+        agent, body = self._agent, await request.read()
+        try:
+            match request.match_info["operation"]:
+                case "report":
+                    pass
+                case "exchange":
+                    agent.peers.record(msgspec.json.decode(body, type=Report))
+                case "adopt":
+                    agent.adopt(msgspec.json.decode(body, type=Roster))
+                case "check":
+                    await self.check()
+                case "enable-ha":
+                    await agent.enable_ha()
+                case "remove":
+                    await agent.remove(msgspec.json.decode(body, type=str))
+                case _:
+                    raise web.HTTPNotFound
+        except msgspec.DecodeError as error:
+            return web.Response(status=400, text=str(error))
+        except StoreError as error:
+            return web.Response(status=409, text=error.message)
+        except EtcdError as error:
+            return web.Response(status=503, text=f"etcd refused or is unreachable: {error}")
+        return web.Response(body=msgspec.json.encode(agent.report()))
+
+    async def check(self) -> None:
+        """Find out whether this host could become a member."""
+        agent = self._agent
+        if not (agent.roster.is_ha and agent.host.is_member):
+            obstacle = await asyncio.to_thread(members.obstacle, agent.site, agent.roster)
+            agent.profile = replace(agent.profile, obstacle=obstacle)
+
+
+def _listening_socket(site: Site) -> socket.socket:
+    """On the configured port or, as for a second home on one machine, on any free one."""
+    ip = listening_ip(site.membership.address)
+    family = socket.AF_INET6 if ":" in ip else socket.AF_INET
+    with suppress(OSError):
+        return socket.create_server((ip, site.config.cluster.agent_port), family=family)
+    return socket.create_server((ip, 0), family=family)
+
+
+async def _serve(site: Site) -> None:
+    listener = _listening_socket(site)
+    connector = aiohttp.TCPConnector(
+        ssl=certificates.client_context(site.membership), limit=0, ttl_dns_cache=5
+    )
+    async with aiohttp.ClientSession(connector=connector) as session:
+        agent = Agent(site, replace(site.profile, agent_port=listener.getsockname()[1]), session)
+        endpoints = Endpoints(agent)
+        if agent.roster.is_ha:
+            await endpoints.check()
+        application = web.Application(client_max_size=8 << 20)
+        application.router.add_post("/{operation}", endpoints.handle)
+        runner = web.AppRunner(application, access_log=None)
+        await runner.setup()
+        context = certificates.server_context(site.membership)
+        await web.SockSite(runner, listener, ssl_context=context).start()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(agent.watch())
+            if not site.has_own_redis:
+                await agent.relay.listen(site.relay_socket)
+                tasks.create_task(agent.follow_redis())
+
+
+def main() -> None:
+    """`python -m objstore_site.ha`, which the runner starts."""
+    logs.set_up("agent", config().logs.level)
+    site = Site.of(config())
+    assert site is not None
+    view_file(site.config.home).unlink(missing_ok=True)
+    asyncio.run(_serve(site))
+
+
+if __name__ == "__main__":
+    main()

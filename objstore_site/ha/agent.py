@@ -1,0 +1,273 @@
+"""The agent of one host: once a second it looks at the cluster and records what it finds.
+
+The runner starts and stops servers by the roster that the agent keeps, and all other processes
+find the primary and Redis through it. It starts no server itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from functools import lru_cache
+from time import monotonic
+
+import aiohttp
+import msgspec
+from msgspec.structs import replace
+
+from core import clock
+from core.errors import InvalidRequest
+from objstore_site.ha import certificates, etcd, guards
+from objstore_site.ha.coordinator import Coordinator, Situation
+from objstore_site.ha.database import DatabaseState, LocalDatabase
+from objstore_site.ha.etcd import Entry, Etcd, EtcdError
+from objstore_site.ha.peers import Peers
+from objstore_site.ha.relay import RedisRelay
+from objstore_site.ha.reports import Report, View, view_file
+from objstore_site.ha.roster import Host, Profile, Roster
+from objstore_site.ha.site import Site, replace_quickly
+from objstore_site.hosts import membership
+
+log = logging.getLogger(__name__)
+
+_EVERY_S, _WITHOUT_PRIMARY_EVERY_S = 1.0, 0.3
+_LISTEN_FIRST_S = 6.0
+_FAILURES = (EtcdError, aiohttp.ClientError, TimeoutError, OSError)
+
+
+class Agent:
+    def __init__(self, site: Site, profile: Profile, session: aiohttp.ClientSession) -> None:
+        self.site, self.profile = site, profile
+        self.roster = site.stored_roster()
+        self.peers = Peers(session, lambda report: self.adopt(report.roster))
+        self.relay = RedisRelay(site.membership.cluster_password, self._redis_context)
+        self._etcd = Etcd(session)
+        self._database = LocalDatabase(site.postgres_sockets)
+        patroni = guards.Patroni(session, profile.address)
+        self._coordinator = Coordinator(self._etcd, patroni.configure)
+        self._fence, self._recloner = guards.Fence(site, patroni), guards.Recloner(patroni)
+        self._state = DatabaseState()
+        # What etcd held at the last look; None without a quorum.
+        self._keys: dict[str, Entry] | None = None
+        self._dead_leader = 0
+        self._started_at = monotonic()
+        self._last_failure = ""
+        self._changing = asyncio.Lock()
+
+    @property
+    def host(self) -> Host:
+        return self.site.own_entry(self.roster)
+
+    @property
+    def is_coordinator(self) -> bool:
+        if self.roster.recovering:
+            return False
+        if not self.roster.is_ha:
+            return self.roster.anchor == self.profile.name
+        return self._leader == self.profile.name and self._state.is_primary
+
+    def report(self) -> Report:
+        state = self._state
+        return Report(
+            profile=self.profile,
+            roster=self.roster,
+            is_primary=state.is_primary,
+            is_streaming=state.is_streaming,
+            has_quorum=self._keys is not None,
+            has_etcd_data=(self.site.etcd_data(self.roster) / "member").is_dir(),
+            is_paused=self.site.paused_file.exists(),
+            standbys=state.standbys,
+            oldest_wal_lsn=state.oldest_wal_lsn,
+            hears=tuple(self.peers.fresh()) if self.host.is_member else (),
+            dead_leader=self._dead_leader,
+            primary_seen_at=self.site.recorded_time("primary-seen"),
+            current_at=self.site.recorded_time("current"),
+        )
+
+    def adopt(self, roster: Roster) -> None:
+        """Keep a roster if it is newer than this host's."""
+        if roster.is_newer_than(self.roster):
+            self.site.store_roster(roster)
+            if roster.epoch != self.roster.epoch:
+                self._keys, self._state = None, DatabaseState()
+            self.roster = roster
+
+    async def watch(self) -> None:
+        """Run until cancelled."""
+        # A host that was removed, or missed a recovery, learns of it before it starts a server.
+        await self.peers.exchange(self.report(), self._others(everyone=True), wait_s=2.5)
+        while True:
+            primary = await self._look()
+            try:
+                await self._act(primary)
+            except _FAILURES as error:
+                self._log_failure(error)
+            await asyncio.sleep(_EVERY_S if primary else _WITHOUT_PRIMARY_EVERY_S)
+
+    async def follow_redis(self) -> None:
+        """Run until cancelled."""
+        while True:
+            primary, current = self._primary(), self.relay.target
+            first = primary.profile.name if primary else current and current.name
+            hosts = self.site.located(self.roster).members
+            await self.relay.choose(sorted(hosts, key=lambda host: host.name != first))
+            await asyncio.sleep(_EVERY_S if self.relay.target else _WITHOUT_PRIMARY_EVERY_S)
+
+    async def enable_ha(self) -> None:
+        async with self._changing:
+            self._require_coordinator()
+            if not self.roster.is_ha:
+                self.adopt(replace(self.roster, is_ha=True, revision=self.roster.revision + 1))
+
+    async def remove(self, name: str) -> None:
+        async with self._changing:
+            await self._read_etcd()
+            self._require_coordinator()
+            if name == self.profile.name:
+                raise InvalidRequest(f"{name} runs the primary database.")
+            if (host := self.roster.find(name)) is None:
+                return
+            if host.runs_etcd:
+                await self._coordinator.leave_etcd(host)
+            await self._publish(self.roster.without(host))
+
+    async def _look(self) -> Report | None:
+        is_member = self.host.is_member and not self.roster.recovering
+        self._state = await self._database.state() if is_member else DatabaseState()
+        async with self._changing:
+            await self._read_etcd()
+        await self._suspect_leader()
+        everyone = is_member or self._primary() is None
+        await self.peers.exchange(self.report(), self._others(everyone=everyone), wait_s=0.2)
+        primary = self._primary()
+        try:
+            self._write_view(primary)
+        except OSError as error:
+            self._log_failure(error)
+        return primary
+
+    async def _act(self, primary: Report | None) -> None:
+        if self.roster.is_ha and self.host.is_member:
+            await self._fence.check(self.roster, self._state, self._leader)
+            await self._recloner.check(self._state, primary)
+            if self._dead_leader and self._keys and etcd.LEADER in self._keys:
+                leader = self._keys[etcd.LEADER]
+                await guards.release_dead_leader(self._etcd, leader, self.roster, self._reports())
+        async with self._changing:
+            if self.is_coordinator:
+                await self._coordinate()
+
+    async def _coordinate(self) -> None:
+        keys = self._keys or {}
+        stored = keys.get(etcd.ROSTER)
+        now = Situation(
+            roster=self.roster,
+            own=self.report(),
+            reports=self._reports(),
+            patroni_config=keys.get(etcd.PATRONI_CONFIG, Entry(b"", 0)).value,
+            knows_who_is_up=monotonic() - self._started_at > _LISTEN_FIRST_S,
+        )
+        wanted = replace(await self._coordinator.step(now), postgres_major=self.site.postgres_major)
+        if wanted != self.roster or (self.roster.is_ha and stored is None):
+            await self._publish(wanted)
+
+    async def _publish(self, wanted: Roster) -> None:
+        wanted = replace(wanted, revision=wanted.revision + 1)
+        if wanted.is_ha:
+            stored = (self._keys or {}).get(etcd.ROSTER, Entry(b"", 0))
+            if not await self._etcd.swap(etcd.ROSTER, stored.revision, msgspec.json.encode(wanted)):
+                raise EtcdError("the roster has changed meanwhile")
+        self.adopt(wanted)
+        roles = ", ".join(f"{host.name} {host.role}" for host in wanted.hosts)
+        log.info("Roster revision %d: %s", wanted.revision, roles)
+
+    async def _read_etcd(self) -> None:
+        if not (self.roster.is_ha and self.host.is_member) or self.roster.recovering:
+            self._keys = None
+            return
+        voters = self.site.located(self.roster).voters
+        self._etcd.use([one.address for one in sorted(voters, key=lambda one: one != self.host)])
+        try:
+            keys = await self._etcd.read(etcd.LEADER, etcd.PATRONI_CONFIG, etcd.ROSTER)
+            if etcd.ROSTER in keys:
+                stored = msgspec.json.decode(keys[etcd.ROSTER].value, type=Roster)
+                self.adopt(stored)
+                if stored.epoch != self.roster.epoch:
+                    raise EtcdError("etcd has not been restarted since the recovery")
+        except (EtcdError, OSError) as error:
+            self._keys = None
+            self._log_failure(error)
+        else:
+            self._keys = keys
+
+    async def _suspect_leader(self) -> None:
+        leader, verdict = self.roster.find(self._leader), 0
+        is_missing = self._leader not in self._reports() and not self._state.is_streaming
+        if leader and is_missing and self._keys:
+            revision = self._keys[etcd.LEADER].revision
+            verdict = revision if await guards.refuses_everything(leader) else 0
+        self._dead_leader = verdict
+
+    @property
+    def _leader(self) -> str:
+        return (self._keys or {}).get(etcd.LEADER, Entry(b"", 0)).value.decode()
+
+    def _reports(self) -> dict[str, Report]:
+        """Of the running hosts that belong to this epoch, this one included."""
+        reports = self.peers.fresh() | {self.profile.name: self.report()}
+        return {name: one for name, one in reports.items() if one.roster.epoch == self.roster.epoch}
+
+    def _primary(self) -> Report | None:
+        claims = [report for report in self._reports().values() if report.is_primary]
+        if self._leader:
+            claims = [report for report in claims if report.profile.name == self._leader]
+        return max(claims, key=lambda report: report.has_quorum, default=None)
+
+    def _others(self, *, everyone: bool) -> list[Profile]:
+        hosts = self.roster.hosts if everyone else self.roster.members
+        return [host.profile for host in hosts if host.name != self.profile.name]
+
+    def _write_view(self, primary: Report | None) -> None:
+        site, reports, name = self.site, self._reports(), primary.profile.name if primary else ""
+        replace_quickly(site.hosts_file, site.database_hosts(self.roster, name).encode())
+        standbys = primary.standbys if primary else ()
+        # A client hears of other clients through the members.
+        heard = {other for report in reports.values() for other in report.hears}
+        view = View(
+            written_at=clock.timestamp(),
+            roster=self.roster,
+            up=tuple(sorted(reports if self.host.is_member else heard | set(reports))),
+            with_quorum=tuple(sorted(other for other in reports if reports[other].has_quorum)),
+            primary=name,
+            redis=self.relay.target.name if self.relay.target else "",
+            standbys=tuple(one for one in standbys if self.roster.find(one.name)),
+        )
+        replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
+        if primary is not None:
+            site.record_time("primary-seen")
+            if site.name in {name, *(one.name for one in standbys if one.is_streaming)}:
+                site.record_time("current")
+
+    def _require_coordinator(self) -> None:
+        if not self.is_coordinator:
+            raise InvalidRequest("The primary database has moved. Run the command again.")
+
+    def _log_failure(self, error: Exception) -> None:
+        """Once for each kind, since most are retried every second."""
+        if str(error)[:40] != self._last_failure:
+            log.warning("%s: %s", type(error).__name__, error)
+        self._last_failure = str(error)[:40]
+
+    def _redis_context(self) -> ssl.SSLContext | None:
+        """Without high availability, Redis has a certificate that derives from the node key."""
+        if not self.site.uses_tls:
+            return None
+        return _trusting(membership.read(self.site.config.home) or self.site.membership)
+
+
+@lru_cache(maxsize=2)
+def _trusting(host: membership.Membership) -> ssl.SSLContext:
+    context = certificates.client_context(host)
+    context.load_verify_locations(cadata=host.authority)
+    return context

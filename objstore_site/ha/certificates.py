@@ -1,0 +1,48 @@
+"""Mutual TLS between agents, etcd and Patroni, under an authority derived from the password.
+
+It does not depend on the node key, so that rotating that key never touches the database's quorum.
+"""
+
+from __future__ import annotations
+
+import hmac
+import ssl
+import tempfile
+
+from objstore_site.hosts.membership import Membership
+from storage_nodes.node import tls
+
+
+def authority_pem(host: Membership) -> str:
+    return tls.authority_pem(_secret(host))
+
+
+def host_pem(host: Membership) -> str:
+    """A new private key and its certificate, for use as a server and as a client."""
+    return tls.server_pem(_secret(host), host.address)
+
+
+def server_context(host: Membership) -> ssl.SSLContext:
+    """Accepts only clients that belong to the cluster."""
+    return _mutual(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), host)
+
+
+def client_context(host: Membership) -> ssl.SSLContext:
+    """Accepts any server of the cluster: each could issue itself a certificate for any name."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    return _mutual(context, host)
+
+
+def _mutual(context: ssl.SSLContext, host: Membership) -> ssl.SSLContext:
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.load_verify_locations(cadata=authority_pem(host))
+    with tempfile.NamedTemporaryFile("w") as file:
+        file.write(host_pem(host))
+        file.flush()
+        context.load_cert_chain(file.name)
+    return context
+
+
+def _secret(host: Membership) -> bytes:
+    return hmac.digest(host.cluster_password.encode(), b"member authority", "sha256")

@@ -1,0 +1,107 @@
+"""Hands this home's PostgreSQL data directory to Patroni, and keeps epochs apart.
+
+`ha/epoch` names the epoch whose database the directory holds under Patroni. A directory of another
+epoch is set aside, never deleted.
+"""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
+from core import clock
+from core.io.files import replace_durably
+from objstore_site.ha.roster import Roster
+from objstore_site.ha.site import Site
+from objstore_site.local import privileges
+from objstore_site.local.complaint import Complaint
+from objstore_site.local.postgres import EmbeddedPostgres, create_database
+
+
+def epoch(site: Site) -> int | None:
+    """None if Patroni has not been given the directory."""
+    try:
+        return int((site.directory / "epoch").read_text())
+    except (FileNotFoundError, ValueError):
+        return None
+
+
+def assign(site: Site, to_epoch: int | None) -> None:
+    site.directory.mkdir(mode=0o711, exist_ok=True)
+    replace_durably(site.directory / "epoch", "" if to_epoch is None else f"{to_epoch}\n")
+
+
+def has_database(site: Site) -> bool:
+    return (site.home.database / "PG_VERSION").exists()
+
+
+def set_aside(site: Site) -> Path | None:
+    """Rename the data directory, if it holds anything, and return its new name."""
+    data = site.home.database
+    if not data.is_dir() or not any(data.iterdir()):
+        return None
+    return data.rename(data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}"))
+
+
+def discard(site: Site) -> None:
+    """Delete a data directory that was never completed."""
+    shutil.rmtree(site.home.database, ignore_errors=True)
+
+
+def carry_over(site: Site, from_epoch: int) -> None:
+    """Keep this host's copy of the database in the next epoch, where Patroni promotes it."""
+    if epoch(site) == from_epoch:
+        # Patroni's copy of the cluster-wide settings would have commits wait for lost standbys.
+        (site.home.database / "patroni.dynamic.json").unlink(missing_ok=True)
+        assign(site, from_epoch + 1)
+
+
+def prepare(site: Site, roster: Roster) -> None:
+    """Before etcd and Patroni start. The anchor brings its database; others are cloned from it."""
+    is_anchor = roster.anchor == site.name
+    if epoch(site) != roster.epoch:
+        if is_anchor:
+            _found(site)
+        else:
+            set_aside(site)
+        assign(site, roster.epoch)
+    elif is_anchor and not has_database(site):
+        raise Complaint(
+            f"The database in {site.home.database} is missing, and no standby can take over by"
+            " itself. Run `objstore cluster recover`."
+        )
+    make_ready_to_start(site)
+
+
+def make_ready_to_start(site: Site) -> None:
+    """Before each start of Patroni, which cannot continue a clone that was interrupted."""
+    data = site.home.database
+    # pg_basebackup writes the first of these files first, and the second last.
+    if (data / "backup_label").exists() and not (data / "global" / "pg_control").exists():
+        discard(site)
+    account = privileges.server_account()
+    for directory in (site.home.database, site.postgres_sockets):
+        directory.mkdir(parents=True, exist_ok=True)
+        privileges.own(directory, account)
+
+
+def _found(site: Site) -> None:
+    """Create the database if there is none, and give its role the cluster's password."""
+    server = EmbeddedPostgres(
+        site.home.database,
+        site.postgres_sockets,
+        log=site.home.logs / "postgresql.log",
+        # A restored directory may hold the settings of a member.
+        settings={"synchronous_standby_names": "", "ssl": "off"},
+        shared=replace(site.membership, password=site.membership.cluster_password),
+        is_private=True,
+    )
+    server.start()
+    try:
+        create_database(server.url("postgres"), "objstore")
+    finally:
+        server.stop()
+    (site.home.database / "patroni.dynamic.json").unlink(missing_ok=True)
+    # The anchor is etcd's only voter, and etcd may remember another database.
+    shutil.rmtree(site.config.home / "etcd", ignore_errors=True)

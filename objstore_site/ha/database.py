@@ -1,0 +1,85 @@
+"""The state of this host's own PostgreSQL, read over its Unix socket."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import psycopg
+
+from objstore_site.ha.reports import Standby
+from objstore_site.local.postgres import USER
+
+_TIMEOUT_S = 3.0
+_WAL_SEGMENT_BYTES = 16 << 20
+_ROLE = """
+    SELECT pg_is_in_recovery(),
+           EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+           coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0)
+"""
+_STANDBYS = """
+    SELECT application_name, state = 'streaming', sync_state IN ('sync', 'quorum'),
+           coalesce(greatest(pg_current_wal_lsn() - replay_lsn, 0), 0),
+           coalesce(extract(epoch FROM replay_lag), 0)
+      FROM pg_stat_replication WHERE state <> 'backup' ORDER BY 1
+"""
+_OLDEST_WAL = "SELECT min(substr(name, 9)) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
+
+
+@dataclass(frozen=True, kw_only=True)
+class DatabaseState:
+    """All false and zero while the server does not answer."""
+
+    is_primary: bool = False
+    is_streaming: bool = False
+    received_lsn: int = 0
+    oldest_wal_lsn: int = 0
+    standbys: tuple[Standby, ...] = ()
+
+
+class LocalDatabase:
+    def __init__(self, sockets: Path) -> None:
+        self._sockets = sockets
+        self._connection: psycopg.AsyncConnection[tuple[Any, ...]] | None = None
+
+    async def state(self) -> DatabaseState:
+        try:
+            async with asyncio.timeout(_TIMEOUT_S):
+                return await self._read()
+        except (psycopg.Error, TimeoutError):
+            if self._connection is not None:
+                await self._connection.close()
+            self._connection = None
+            return DatabaseState()
+
+    async def _read(self) -> DatabaseState:
+        [(is_standby, is_streaming, received)] = await self._rows(_ROLE)
+        if is_standby:
+            return DatabaseState(is_streaming=is_streaming, received_lsn=int(received))
+        standbys = tuple(
+            Standby(
+                name=name,
+                is_streaming=streams,
+                is_synchronous=counts,
+                lag_bytes=int(lag_bytes),
+                lag_s=float(lag_s),
+            )
+            for name, streams, counts, lag_bytes, lag_s in await self._rows(_STANDBYS)
+        )
+        [(oldest,)] = await self._rows(_OLDEST_WAL)
+        oldest_lsn = (int(oldest[:8], 16) << 32) + int(oldest[8:], 16) * _WAL_SEGMENT_BYTES
+        return DatabaseState(is_primary=True, standbys=standbys, oldest_wal_lsn=oldest_lsn)
+
+    async def _rows(self, statement: str) -> list[tuple[Any, ...]]:
+        if self._connection is None:
+            self._connection = await psycopg.AsyncConnection.connect(
+                host=str(self._sockets),
+                port=5432,
+                user=USER,
+                dbname="postgres",
+                application_name="objstore agent",
+                autocommit=True,
+            )
+        return await (await self._connection.execute(statement.encode())).fetchall()

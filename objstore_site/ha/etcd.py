@@ -1,0 +1,119 @@
+"""A client of etcd's JSON gateway."""
+
+from __future__ import annotations
+
+from base64 import b64decode, b64encode
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import aiohttp
+
+from objstore_site.ha.members import ETCD_CLIENT_PORT, peer_url
+from objstore_site.hosts.network import bracketed
+
+PREFIX = "/service/objstore/"
+LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"
+# Outside Patroni's own prefix, whose changes wake it.
+ROSTER = "/objstore/roster"
+_TIMEOUT = aiohttp.ClientTimeout(total=1.5)
+
+
+class EtcdError(Exception):
+    """No endpoint answered, or etcd refused the request."""
+
+
+@dataclass(frozen=True)
+class Entry:
+    value: bytes
+    revision: int
+
+
+@dataclass(frozen=True)
+class Member:
+    """`name` is empty until the member has started."""
+
+    id: str
+    name: str
+    peer_url: str
+    is_learner: bool
+
+
+class Etcd:
+    """Asks one voter after another, beginning with the one that answered last."""
+
+    def __init__(self, session: aiohttp.ClientSession) -> None:
+        self._session = session
+        self._addresses: list[str] = []
+
+    def use(self, addresses: Sequence[str]) -> None:
+        if set(addresses) != set(self._addresses):
+            self._addresses = list(addresses)
+
+    async def read(self, *keys: str) -> dict[str, Entry]:
+        """A linearizable read, which fails without a quorum."""
+        ranges = [{"request_range": {"key": _encoded(key.encode())}} for key in keys]
+        answer = await self._call("kv/txn", {"success": ranges})
+        return {
+            b64decode(pair["key"]).decode(): Entry(
+                b64decode(pair.get("value", "")), int(pair["mod_revision"])
+            )
+            for response in answer["responses"]
+            for pair in response["response_range"].get("kvs", ())
+        }
+
+    async def swap(self, key: str, revision: int, value: bytes | None) -> bool:
+        """Set or delete a key if it is still at `revision`, which is 0 for a missing key."""
+        name = _encoded(key.encode())
+        change = (
+            {"request_delete_range": {"key": name}}
+            if value is None
+            else {"request_put": {"key": name, "value": _encoded(value)}}
+        )
+        unchanged = {"key": name, "target": "MOD", "mod_revision": revision}
+        answer = await self._call("kv/txn", {"compare": [unchanged], "success": [change]})
+        return bool(answer.get("succeeded"))
+
+    async def members(self) -> list[Member]:
+        return [_member(one) for one in (await self._call("cluster/member/list", {}))["members"]]
+
+    async def add_learner(self, address: str) -> Member:
+        request = {"peerURLs": [peer_url(address)], "isLearner": True}
+        return _member((await self._call("cluster/member/add", request))["member"])
+
+    async def promote(self, member: Member) -> None:
+        await self._call("cluster/member/promote", {"ID": member.id})
+
+    async def move(self, member: Member, address: str) -> None:
+        await self._call(
+            "cluster/member/update", {"ID": member.id, "peerURLs": [peer_url(address)]}
+        )
+
+    async def remove(self, member: Member) -> None:
+        await self._call("cluster/member/remove", {"ID": member.id})
+
+    async def _call(self, method: str, request: dict[str, Any]) -> Any:
+        failure = "the roster has no voter"
+        for address in list(self._addresses):
+            url = f"https://{bracketed(address)}:{ETCD_CLIENT_PORT}/v3/{method}"
+            try:
+                async with self._session.post(url, json=request, timeout=_TIMEOUT) as response:
+                    if response.ok:
+                        return await response.json(content_type=None)
+                    failure = (await response.text())[:300]
+            except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as error:
+                failure = f"{address}: {error!r}"
+            if address in self._addresses:
+                self._addresses.remove(address)
+                self._addresses.append(address)
+        raise EtcdError(f"{method}: {failure}")
+
+
+def _member(found: dict[str, Any]) -> Member:
+    return Member(
+        found["ID"], found.get("name", ""), found["peerURLs"][0], found.get("isLearner", False)
+    )
+
+
+def _encoded(raw: bytes) -> str:
+    return b64encode(raw).decode()

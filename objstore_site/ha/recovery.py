@@ -1,0 +1,241 @@
+"""`cluster recover`: gives a cluster whose database is lost a new one, on this host.
+
+All hosts that answer pause, and offer their drives. This host then builds the database and begins
+a new epoch, in which it is the anchor. The others restart, set their old data directories aside,
+and become members again as usual. A failure leaves the old epoch as it was.
+"""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+
+import psycopg
+from msgspec.structs import replace
+
+from core.config import environment
+from core.errors import InvalidRequest
+from objstore_imports.isolation import python_command
+from objstore_site.ha import data_directory, members
+from objstore_site.ha.client import Agents, primary_of
+from objstore_site.ha.reports import Report
+from objstore_site.ha.roster import Host, Profile, Role, Roster
+from objstore_site.ha.site import Site
+from objstore_site.hosts.network import bracketed
+from objstore_site.local import marks
+from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from objstore_site.local.waiting import NotInTime, wait_until
+
+STANDBY, JOURNAL = "standby", "journal"
+_PAUSED_WITHIN_S = 240.0
+# A standby that fell behind this long before the primary was last seen is older than the journal.
+_STANDBY_MARGIN_S = 10.0
+# The pause must win over revisions that hosts which are down have seen.
+_REVISION_LEAD = 1000
+
+# Fills this home's empty data directory. It gets the URLs at which other hosts offer their drives.
+Source = Callable[[Site, Sequence[str]], None]
+
+
+@dataclass(frozen=True)
+class Survey:
+    """The cluster as a recovery finds it."""
+
+    site: Site
+    roster: Roster
+    reports: dict[str, Report]
+
+    @classmethod
+    def take(cls, site: Site, addresses: Sequence[str] = ()) -> Survey:
+        """`addresses` are hosts that the roster may not have."""
+        given = [Profile(name=address, address=address) for address in addresses]
+        roster, reports = Agents(site).survey(given)
+        answered = {report.profile.address for report in reports.values()}
+        if silent := sorted(set(addresses) - answered):
+            raise InvalidRequest(f"No agent answers at {', '.join(silent)}. Start `objstore run`.")
+        if roster.has_removed(site.name):
+            raise InvalidRequest("This host was removed from the cluster.")
+        roster = site.located(roster)
+        for name, report in reports.items():
+            roster = roster if roster.has_removed(name) else roster.with_profile(report.profile)
+        return cls(site, roster, {name: one for name, one in reports.items() if roster.find(name)})
+
+    @property
+    def others(self) -> list[Profile]:
+        """The other hosts that are running."""
+        return [one.profile for name, one in self.reports.items() if name != self.site.name]
+
+    @property
+    def missing(self) -> list[Host]:
+        present = {self.site.name, *self.reports}
+        return [host for host in self.roster.hosts if host.name not in present]
+
+    @property
+    def has_database(self) -> bool:
+        """Whether a primary takes connections."""
+        if primary_of(self.roster, self.reports):
+            return True
+        with suppress(psycopg.OperationalError):
+            psycopg.connect(self.site.database_url(self.roster)).close()
+            return True
+        return False
+
+    def best_source(self) -> str:
+        """This host's own copy of the database if it is current, and otherwise the journal."""
+        site = self.site
+        seen_at = max(
+            site.recorded_time("primary-seen"),
+            *(report.primary_seen_at for report in self.reports.values()),
+            1.0 + _STANDBY_MARGIN_S,
+        )
+        is_current = site.recorded_time("current") > seen_at - _STANDBY_MARGIN_S
+        return STANDBY if is_current and self.has_own_copy else JOURNAL
+
+    @property
+    def has_own_copy(self) -> bool:
+        is_of_this_epoch = data_directory.epoch(self.site) == self.roster.epoch
+        return is_of_this_epoch and data_directory.has_database(self.site)
+
+
+def recover(survey: Survey, source: Source | None, say: Callable[[str], None]) -> Roster:
+    """Without a `source`, this host's own copy of the database becomes the primary."""
+    site, agents = survey.site, Agents(survey.site)
+    if source is None and not survey.has_own_copy:
+        raise InvalidRequest("This host has no copy of the database.")
+    if site.name not in survey.reports:
+        site.home.prepare()
+        site.home.lock()
+        marks.end_marked(site.config.home, grace_s=5)
+    _require_able(survey)
+    paused = replace(
+        survey.roster, recovering=site.name, revision=survey.roster.revision + _REVISION_LEAD
+    )
+    outcome = replace(paused, recovering="", revision=paused.revision + 1)
+    try:
+        _announce(survey, agents, paused)
+        say("Waiting for the hosts to pause.")
+        nodes = _wait_until_paused(survey, agents, needs_drives=source is not None)
+        if source is not None:
+            _build(site, source, nodes, say)
+        outcome = _next_epoch(site, outcome)
+    finally:
+        _announce(survey, agents, outcome)
+    if source is None:
+        say("This host's copy of the database is the primary now.")
+    return outcome
+
+
+def from_journal(options: Sequence[str]) -> Source:
+    """`objstore rebuild` with these options, into a new embedded database."""
+
+    def build(site: Site, nodes: Sequence[str]) -> None:
+        log = site.home.logs / "postgresql.log"
+        server = EmbeddedPostgres(site.home.database, site.postgres_sockets, log=log)
+        server.start()
+        try:
+            create_database(server.url("postgres"), "objstore")
+            command = [*python_command("objstore_site.manage"), "rebuild", *options]
+            command += [f"--node={node}" for node in nodes]
+            variables = environment({"DATABASE_URL": server.url()})
+            # Its report goes to standard error, so that --json leaves one document.
+            if subprocess.run(command, env=variables, stdout=2, check=False).returncode:
+                raise InvalidRequest("The rebuild failed; the cluster is as it was.")
+        finally:
+            server.stop()
+
+    return build
+
+
+def require_lost_database(site: Site) -> None:
+    """Before `objstore rebuild` fills this home's data directory in a highly available cluster."""
+    is_anchor = site.stored_roster().anchor == site.name
+    if not is_anchor or (
+        data_directory.epoch(site) is not None and data_directory.has_database(site)
+    ):
+        raise InvalidRequest(
+            "The cluster's database is managed by Patroni. Use `objstore cluster recover`, which"
+            " also rebuilds it."
+        )
+    data_directory.assign(site, None)
+
+
+def adopt_new_database(site: Site) -> None:
+    """After that: the standby, if there is one, must be cloned again."""
+    site.store_roster(_next_epoch(site, site.located(site.stored_roster())))
+
+
+def _require_able(survey: Survey) -> None:
+    site = survey.site
+    if survey.roster.is_ha and site.own_entry(survey.roster).is_member:
+        return
+    if obstacle := members.obstacle(site, survey.roster):
+        raise InvalidRequest(f"This host cannot run the database. {obstacle}")
+
+
+def _announce(survey: Survey, agents: Agents, roster: Roster) -> None:
+    """Hosts that miss this learn it from the others."""
+    for report in survey.reports.values():
+        with suppress(InvalidRequest):
+            agents.call(report.profile, "adopt", roster)
+    # The agent may be restarting, and writes no older roster than this.
+    survey.site.store_roster(roster)
+
+
+def _wait_until_paused(survey: Survey, agents: Agents, *, needs_drives: bool) -> list[str]:
+    def is_paused(name: str) -> bool:
+        report = agents.survey(survey.others)[1].get(name)
+        if report is None or not report.is_paused:
+            return False
+        return name == survey.site.name or not needs_drives or _offers_drives(report.profile)
+
+    try:
+        for name in survey.reports:
+            wait_until(partial(is_paused, name), what=name, timeout_s=_PAUSED_WITHIN_S, every_s=0.5)
+    except NotInTime as error:
+        raise InvalidRequest(f"The recovery {error} to pause. See the logs there.") from None
+    scheme = "https" if survey.site.uses_tls else "http"
+    return [f"{scheme}://{bracketed(host.address)}:{host.node_port}" for host in survey.others]
+
+
+def _offers_drives(host: Profile) -> bool:
+    try:
+        socket.create_connection((host.address, host.node_port), 2).close()
+    except OSError:
+        return False
+    return True
+
+
+def _build(site: Site, source: Source, nodes: Sequence[str], say: Callable[[str], None]) -> None:
+    former_epoch, former = data_directory.epoch(site), data_directory.set_aside(site)
+    data_directory.assign(site, None)
+    try:
+        source(site, nodes)
+    except BaseException:
+        data_directory.discard(site)
+        if former is not None:
+            former.rename(site.home.database)
+        data_directory.assign(site, former_epoch)
+        raise
+    if former is not None:
+        say(f"This host's former database is kept in {former}.")
+
+
+def _next_epoch(site: Site, roster: Roster) -> Roster:
+    """This host is the anchor and the only member. Hosts that are down may return as clients."""
+    hosts = tuple(
+        Host(profile=host.profile, role=Role.VOTER if host.name == site.name else Role.CLIENT)
+        for host in roster.hosts
+    )
+    data_directory.carry_over(site, roster.epoch)
+    return replace(
+        roster,
+        epoch=roster.epoch + 1,
+        is_ha=True,
+        anchor=site.name,
+        postgres_major=site.postgres_major,
+        hosts=hosts,
+    )

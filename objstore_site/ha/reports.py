@@ -1,0 +1,76 @@
+"""What agents tell each other, and the view of the cluster that each leaves for its own host."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from core import clock
+from objstore_site.ha.roster import Profile, Roster
+from objstore_site.hosts.network import bracketed
+
+# An agent writes its view about once a second.
+_STALE_AFTER_S = 15.0
+
+
+class Standby(msgspec.Struct, frozen=True, kw_only=True):
+    """A row of the primary's `pg_stat_replication`."""
+
+    name: str
+    is_streaming: bool
+    is_synchronous: bool
+    lag_bytes: int
+    lag_s: float
+
+
+class Report(msgspec.Struct, frozen=True, kw_only=True):
+    """One host's state. Agents exchange reports, so each learns the other's."""
+
+    profile: Profile
+    roster: Roster
+    is_primary: bool = False
+    is_streaming: bool = False
+    has_quorum: bool = False
+    has_etcd_data: bool = False
+    is_paused: bool = False
+    # Only from members: the hosts that they have fresh reports of.
+    hears: tuple[str, ...] = ()
+    # Only from the primary.
+    standbys: tuple[Standby, ...] = ()
+    oldest_wal_lsn: int = 0
+    # The etcd revision of a leader key whose holder refuses all connections from this host.
+    dead_leader: int = 0
+    # When this host last knew of a primary, and when its own database was last up to date.
+    primary_seen_at: float = 0.0
+    current_at: float = 0.0
+
+
+class View(msgspec.Struct, frozen=True, kw_only=True):
+    """The cluster as this host sees it. `primary` and `redis` are host names, or empty."""
+
+    written_at: float
+    roster: Roster
+    up: tuple[str, ...]
+    # The hosts whose etcd requests succeed.
+    with_quorum: tuple[str, ...]
+    primary: str
+    redis: str
+    standbys: tuple[Standby, ...]
+
+
+def agent_url(profile: Profile) -> str:
+    return f"https://{bracketed(profile.address)}:{profile.agent_port}"
+
+
+def view_file(home: Path) -> Path:
+    return home / "run" / "cluster.json"
+
+
+def read_view(home: Path) -> View | None:
+    """None unless this home's agent is running."""
+    try:
+        view = msgspec.json.decode(view_file(home).read_bytes(), type=View)
+    except (OSError, msgspec.DecodeError):
+        return None
+    return view if abs(clock.timestamp() - view.written_at) < _STALE_AFTER_S else None

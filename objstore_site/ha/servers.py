@@ -1,0 +1,321 @@
+"""The servers of a host in a cluster, started and stopped as the roster says."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import socket
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import psycopg
+import yaml
+
+from core.config import Config, environment
+from core.io.files import replace_durably
+from objstore_site.ha import certificates, data_directory, members
+from objstore_site.ha.program import Program
+from objstore_site.ha.reports import View, read_view, view_file
+from objstore_site.ha.roster import Role, Roster
+from objstore_site.ha.site import Site, replace_quickly
+from objstore_site.local import privileges, programs
+from objstore_site.local.child import Child
+from objstore_site.local.complaint import Complaint, RestartNeeded
+from objstore_site.local.interpreter import Interpreter
+from objstore_site.local.marks import MARK
+from objstore_site.local.plan import REPOSITORY
+from objstore_site.local.postgres import EmbeddedPostgres, is_alive
+from objstore_site.local.redis import EmbeddedRedis
+from objstore_site.local.servers import LocalServers, max_connections
+from objstore_site.running import Servers, write_servers
+
+_STOP_WITHIN_S = 60.0
+
+
+class ClusterServers:
+    """Used by the runner in place of `LocalServers`."""
+
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        self._own_redis_url = site.config.redis.url if site.has_own_redis else ""
+        self._roster = site.stored_roster()
+        self._began_in = (self._roster.epoch, self._roster.recovering)
+        self._children: dict[str, Child] = {}
+        # Without high availability, the first host runs both servers as a single store does.
+        self._plain: LocalServers | None = None
+        self._redis: EmbeddedRedis | None = None
+        self._etcd_data: Path | None = None
+        self._patroni_text = ""
+        self._configured_for: Roster | None = None
+        self._needs_reload = False
+        self._patroni_voters: set[str] = set()
+        self._announced: Servers | None = None
+
+    @classmethod
+    def of(cls, config: Config) -> ClusterServers | None:
+        """None unless this host belongs to a cluster and uses its embedded database."""
+        site = Site.of(config)
+        if site is None or config.database.url not in ("", site.membership.database_url):
+            return None
+        return cls(site)
+
+    @property
+    def is_paused(self) -> bool:
+        return bool(self._roster.recovering)
+
+    def lack_programs(self) -> bool:
+        if self._roster.is_ha:
+            return not (programs.are_fetched() and programs.is_etcd_fetched())
+        return self._roster.anchor == self.site.name and not programs.are_fetched()
+
+    def start(self) -> None:
+        """Start the agent. `start_again` starts the servers once it has heard from the others."""
+        site = self.site
+        self._refuse_if_removed()
+        site.directory.mkdir(mode=0o711, exist_ok=True)
+        view_file(site.config.home).unlink(missing_ok=True)
+        site.paused_file.unlink(missing_ok=True)
+        replace_quickly(site.hosts_file, site.database_hosts(self._roster).encode())
+        site.store_roster(self._roster)
+        log = site.home.logs / "agent.log"
+        self._launch(Child("agent", ["objstore_site.ha"], self._python(), log, 0))
+
+    def pause(self) -> list[Child]:
+        """Say that the store is stopped. Returns what offers the drives to a rebuild."""
+        self.site.paused_file.touch()
+        if self._roster.recovering == self.site.name:
+            return []
+        command, log = ["objstore_site.manage", "rebuild", "--serve"], self.site.home.logs
+        return [Child("rebuild", command, self._python(), log / "rebuild.log", 0)]
+
+    def _python(self) -> Interpreter:
+        marked = environment({MARK: str(self.site.config.home)})
+        return Interpreter(environment=marked, directory=REPOSITORY)
+
+    def start_again(self) -> list[str]:
+        """Follow the roster, and restart what died. Returns the names of what was restarted."""
+        restarted = []
+        for child in self._children.values():
+            child.shorten_log()
+            child.death()
+            if child.is_due():
+                self._start(child)
+                restarted.append(child.name)
+        view = read_view(self.site.config.home)
+        if view is None:
+            return restarted
+        self._roster = view.roster
+        self._refuse_if_removed()
+        if (view.roster.epoch, view.roster.recovering) != self._began_in:
+            raise RestartNeeded
+        if not self.is_paused:
+            restarted += self._follow(view)
+            if self._announced != self.addresses():
+                write_servers(self.site.config.home, self.addresses())
+                self._announced = self.addresses()
+        return restarted
+
+    def stop(self) -> None:
+        """Patroni first, which hands the primary's role over while etcd still has this vote."""
+        self._stop_database()
+        self._stop_redis()
+        if self._plain is not None:
+            self._plain.stop()
+        self._end("etcd")
+        self._end("agent")
+        view_file(self.site.config.home).unlink(missing_ok=True)
+
+    def addresses(self) -> Servers:
+        return Servers(
+            database_url=self.site.database_url(self._roster),
+            redis_url=self._own_redis_url or self.site.relay_url,
+            database_hosts_file=str(self.site.hosts_file),
+        )
+
+    def described(self) -> str:
+        if not self._roster.is_ha:
+            return f"PostgreSQL and Redis embedded, on {self._roster.members[0].address}"
+        role = "a member" if self.site.own_entry(self._roster).is_member else "a client"
+        return f"PostgreSQL under Patroni, and Redis; this host is {role}"
+
+    def waiting_for(self) -> str:
+        """What keeps this host from the database; empty once the primary answers."""
+        view = read_view(self.site.config.home)
+        if view is None or self._announced is None:
+            return self._failure() or "the agent to start"
+        url = self.site.database_url(view.roster, view.primary)
+        with suppress(psycopg.OperationalError):
+            # Hosts of an earlier release have no agent to say that they run the primary.
+            if view.primary or not view.roster.is_ha:
+                psycopg.connect(url).close()
+                return ""
+        down = [host for host in view.roster.members if host.name not in view.up]
+        names = ", ".join(f"{host.name} ({host.address})" for host in down)
+        return self._failure() or f"a primary database{f'; no answer from {names}' if down else ''}"
+
+    def _failure(self) -> str:
+        for child in self._children.values():
+            if child.deaths >= 3 and child.process is None:
+                return f"{child.name}, which keeps exiting: {child.last_words()}"
+        return ""
+
+    def _refuse_if_removed(self) -> None:
+        if self._roster.has_removed(self.site.name):
+            raise Complaint(
+                f"This host, {self.site.name}, was removed from its cluster. To use it again,"
+                " empty its home and its drives, and run `objstore cluster join`."
+            )
+
+    def _follow(self, view: View) -> list[str]:
+        roster, host = view.roster, self.site.own_entry(view.roster)
+        if not roster.is_ha:
+            return self._follow_without_ha() if host.is_member else []
+        if not host.is_member:
+            self._stop_database()
+            self._stop_redis()
+            self._end("etcd")
+            return []
+        if not self._patroni_text:
+            self._take_over(roster)
+        self._follow_etcd(roster)
+        self._follow_patroni(view)
+        return self._follow_redis(roster)
+
+    def _follow_without_ha(self) -> list[str]:
+        if self._plain is not None:
+            return self._plain.start_again()
+        plain = LocalServers.of(self.site.config, self.site.home)
+        try:
+            plain.start()
+        except BaseException:
+            plain.stop()
+            raise
+        self._plain = plain
+        return []
+
+    def _take_over(self, roster: Roster) -> None:
+        """Everything that etcd and Patroni need before their first start in this run."""
+        programs.etcd()
+        self._write_private("authority.pem", certificates.authority_pem(self.site.membership))
+        self._write_private("host.pem", certificates.host_pem(self.site.membership))
+        if self._plain is not None:
+            self._plain.stop()
+            self._plain = None
+        data_directory.prepare(self.site, roster)
+
+    def _follow_etcd(self, roster: Roster) -> None:
+        host, data = self.site.own_entry(roster), self.site.etcd_data(roster)
+        if not host.runs_etcd or data != self._etcd_data:
+            self._end("etcd")
+        # The coordinator gives a voter that has lost its data a new seat.
+        has_forgotten = host.role is Role.VOTER and len(roster.voters) > 1 and not data.is_dir()
+        if not host.runs_etcd or has_forgotten:
+            return
+        if "etcd" in self._children:
+            if self._children["etcd"].process is None:
+                self._children["etcd"].command = members.etcd_command(self.site, roster)
+            return
+        for former in set(data.parent.glob("*-*")) - {data}:
+            shutil.rmtree(former)
+        data.parent.mkdir(mode=0o700, exist_ok=True)
+        self._etcd_data = data
+        command, starter = members.etcd_command(self.site, roster), Program(home=data.parents[1])
+        self._launch(Child("etcd", command, starter, self.site.home.logs / "etcd.log", 0))
+
+    def _follow_patroni(self, view: View) -> None:
+        site, roster = self.site, view.roster
+        voters = {host.address for host in site.located(roster).voters}
+        if not site.own_entry(roster).runs_etcd and voters.isdisjoint(self._patroni_voters):
+            self._end("patroni")  # it reads etcd's addresses only at its start
+        child = self._children.get("patroni")
+        if child is None or roster != self._configured_for:
+            self._configured_for = roster
+            settings = members.patroni_config(site, roster, max_connections(site.config))
+            if (text := yaml.safe_dump(settings)) != self._patroni_text:
+                self._write_private(members.patroni_file(site.config).name, text)
+                self._patroni_text = text
+                self._needs_reload = child is not None
+        # Patroni is ended by the signal until it has set up its handler and its REST API.
+        if self._needs_reload and child and child.process and _is_listening(site):
+            os.kill(child.process.pid, signal.SIGHUP)
+            self._needs_reload = False
+        # Started earlier, it would find no etcd and sleep for five seconds.
+        if child is None and site.name in view.with_quorum:
+            self._patroni_voters = voters
+            self._launch(self._patroni(roster))
+
+    def _patroni(self, roster: Roster) -> Child:
+        site, file = self.site, members.patroni_file(self.site.config)
+        reached = (
+            Path(sys.executable),
+            Path(sys.executable).resolve(),
+            Path(yaml.__file__),
+            programs.postgresql(roster.postgres_major) / "postgres",
+            file,
+        )
+        starter = Program(
+            home=site.config.home, account=privileges.server_account(), reached=reached
+        )
+        command = [sys.executable, "-m", "patroni", str(file)]
+        return Child("patroni", command, starter, site.home.logs / "patroni.log", 0)
+
+    def _follow_redis(self, roster: Roster) -> list[str]:
+        if self._own_redis_url or (self._redis is not None and is_alive(self._redis.process)):
+            return []
+        site, died = self.site, ["Redis"] if self._redis is not None else []
+        self._redis = EmbeddedRedis(
+            site.home.sockets() / "redis",
+            log=site.home.logs / "redis.log",
+            shared=site.redis_of(
+                site.own_entry(roster), certificates.authority_pem(site.membership)
+            ),
+            pem=certificates.host_pem(site.membership) if site.uses_tls else "",
+        )
+        self._redis.start(timeout_s=10)
+        return died
+
+    def _stop_database(self) -> None:
+        if self._patroni_text:
+            self._end("patroni")
+            # Patroni leaves PostgreSQL running if it was killed, or paused by an operator.
+            EmbeddedPostgres(self.site.home.database, self.site.postgres_sockets).stop()
+        self._patroni_text = ""
+
+    def _stop_redis(self) -> None:
+        if self._redis is not None:
+            self._redis.stop()
+        self._redis = None
+
+    def _launch(self, child: Child) -> None:
+        self._start(child)
+        self._children[child.name] = child
+
+    def _start(self, child: Child) -> None:
+        if child.name == "patroni":
+            data_directory.make_ready_to_start(self.site)
+        child.start()
+        assert child.process is not None
+        replace_quickly(self.site.home.run / f"{child.name}.pid", b"%d\n" % child.process.pid)
+
+    def _end(self, name: str) -> None:
+        if (child := self._children.pop(name, None)) is not None:
+            child.ask_to_stop()
+            child.finish(within_s=_STOP_WITHIN_S)
+
+    def _write_private(self, name: str, text: str) -> None:
+        """A file that only the runner and PostgreSQL's account can read."""
+        account = privileges.server_account()
+        replace_durably(draft := self.site.directory / f"{name}.new", text)
+        if account is not None:
+            os.chown(draft, account.uid, account.gid)
+        draft.replace(self.site.directory / name)
+
+
+def _is_listening(site: Site) -> bool:
+    try:
+        socket.create_connection((site.membership.address, members.PATRONI_PORT), 1).close()
+    except OSError:
+        return False
+    return True

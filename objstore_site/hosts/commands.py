@@ -1,0 +1,149 @@
+"""The verbs of `objstore cluster` that change or recover a cluster's hosts."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from dataclasses import replace
+
+from django.core.management.base import CommandError
+
+from core.config import config
+from jobs.progress_bar import wait_with_progress
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_site.ha import conversion, members, recovery
+from objstore_site.ha.site import Site
+from objstore_site.hosts import membership, network, removal
+from storage_nodes.models import Drive
+from tenants import audit
+
+
+def declare(command: NounCommand) -> None:
+    """Add the verbs to `objstore cluster`."""
+    command.verb("enable-ha", _enable_ha, "Make a running cluster highly available.")
+    remove = command.verb("remove-host", _remove_host, "Remove a host, its drives and membership.")
+    remove.add_argument("host", help="its name or address")
+    remove.add_argument(
+        "--force", action="store_true", help="remove a host that is down even if data is lost"
+    )
+    command.verb(
+        "set-address", _set_address, "Change this host's address, from its next start."
+    ).add_argument("address", help="an IP address or a host name")
+    _declare_recover(command)
+    command.verb(
+        "patronictl", _patronictl, "Run Patroni's own command line on this member."
+    ).add_argument("words", nargs=argparse.REMAINDER, metavar="ARGUMENT")
+
+
+def _declare_recover(command: NounCommand) -> None:
+    verb = command.verb("recover", _recover, "Give a cluster that lost its database a new one.")
+    verb.add_argument(
+        "--from",
+        dest="source",
+        choices=(recovery.STANDBY, recovery.JOURNAL),
+        help="default: this host's standby if it is up to date, and otherwise the journal",
+    )
+    verb.add_argument(
+        "--yes", action="store_true", help="confirm that the hosts that do not answer are stopped"
+    )
+    verb.add_argument(
+        "--host",
+        action="append",
+        default=[],
+        metavar="ADDRESS",
+        help="a running host that this one does not know; may be repeated",
+    )
+    verb.add_argument("--accept-gaps", action="store_true", help="as for `objstore rebuild`")
+    verb.add_argument("--without-keys", action="store_true", help="as for `objstore rebuild`")
+
+
+def _site() -> Site:
+    if (site := Site.of(config())) is None:
+        raise CommandError(
+            "This needs a cluster with the embedded database. `objstore cluster init` makes one."
+        )
+    return site
+
+
+def _say(text: str) -> None:
+    sys.stderr.write(f"{text}\n")
+
+
+def _enable_ha(options: Options) -> Answer:
+    used = Drive.objects.exclude(state=Drive.State.REMOVED).values_list("node__name", flat=True)
+    nodes = set(used)
+    site = _site()
+    audit.record(ACTOR, "cluster.enable_ha", site.name)
+    roster = conversion.enable(site, nodes, _say)
+    names = [host.name for host in roster.members]
+    if options["json"]:
+        return {"members": names, "survives_a_host": not roster.anchor}
+    if roster.anchor:
+        return f"PostgreSQL runs under Patroni on {', '.join(names)}. Failover needs three members."
+    return f"The cluster is highly available. Its members are {', '.join(names)}."
+
+
+def _remove_host(options: Options) -> Answer:
+    name = options["host"].strip()
+    removed = removal.remove_host(
+        Site.of(config()), name, force=options["force"], wait=wait_with_progress, actor=ACTOR
+    )
+    if options["json"]:
+        return {"host": name, "drives": removed}
+    return f"{name} is removed, with its drives. `objstore cluster status` shows any repairs."
+
+
+def _set_address(options: Options) -> Answer:
+    if (host := membership.read(config().home)) is None:
+        raise CommandError("This host belongs to no cluster.")
+    address = network.own_address(options["address"])
+    membership.write(config().home, replace(host, address=address))
+    if options["json"]:
+        return {"address": address}
+    return f"Now restart `objstore run`. The other hosts then learn the address {address}."
+
+
+def _recover(options: Options) -> Answer:
+    survey = recovery.Survey.take(_site(), [network.normalize(one) for one in options["host"]])
+    if survey.has_database:
+        raise CommandError("The cluster's database is running, so there is nothing to recover.")
+    chosen = options["source"] or survey.best_source()
+    missing = ", ".join(f"{host.name} ({host.address})" for host in survey.missing)
+    if not options["yes"]:
+        raise CommandError(
+            f"This would recover the database from the {chosen}, on this host. "
+            + (f"These hosts do not answer: {missing}. " if missing else "Every host answers. ")
+            + "Start `objstore run` on each host that has survived, make sure that the others are"
+            " stopped and not just cut off, and run this again with --yes."
+        )
+    flags = [
+        f"--{name.replace('_', '-')}" for name in ("accept_gaps", "without_keys") if options[name]
+    ]
+    source = recovery.from_journal(flags) if chosen == recovery.JOURNAL else None
+    roster = recovery.recover(survey, source, _say)
+    if options["json"]:
+        return {
+            "source": chosen,
+            "epoch": roster.epoch,
+            "missing": [h.name for h in survey.missing],
+        }
+    started = (
+        "The hosts start again"
+        if survey.site.name in survey.reports
+        else "Start `objstore run` here"
+    )
+    lines = [f"Recovered from the {chosen}. {started}; then run `objstore cluster verify`."]
+    if missing:
+        lines.append(f"Rejoin these hosts, or remove them with `cluster remove-host`: {missing}.")
+    return "\n".join(lines)
+
+
+def _patronictl(options: Options) -> Answer:
+    file = members.patroni_file(config())
+    if not (_site().membership.is_ha and file.exists()):
+        raise CommandError("Patroni does not run on this host.")
+    program = "from patroni.ctl import ctl; ctl(prog_name='objstore cluster patronictl')"
+    os.execv(
+        sys.executable, [sys.executable, "-P", "-c", program, "-c", str(file), *options["words"]]
+    )
