@@ -175,7 +175,7 @@ def install(kind: Kind, path: Path, new: KeyFile) -> None:
 def is_writable(path: Path) -> bool:
     """Whether `install` can replace the file."""
     path = path.resolve()
-    return os.access(path.parent, os.W_OK) and path.stat().st_dev == path.parent.stat().st_dev
+    return os.access(path.parent, os.W_OK) and not os.statvfs(path).f_flag & os.ST_RDONLY
 
 
 def exported_fingerprints(node_key_file: Path) -> list[str]:

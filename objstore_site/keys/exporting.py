@@ -11,7 +11,7 @@ from core import clock, key_files
 from core.config import Config
 from core.errors import ConfigurationError, InvalidArgument
 from core.io.files import create_durably, replace_durably
-from core.key_files import Kind
+from core.key_files import Kind, Phase
 from objstore_site.keys import export_format
 from objstore_site.local.home import Home
 
@@ -136,7 +136,9 @@ def _keep_copy(path: Path) -> Path:
 
 def _record_export(config: Config, files: dict[str, str]) -> None:
     """For `doctor`, which does not ask for the record where the keys are read-only."""
-    newest = [key_files.parse(kind, files[name]).fingerprints[-1] for name, kind in _KINDS.items()]
+    exported = [key_files.parse(kind, files[name]) for name, kind in _KINDS.items()]
+    # An export from the middle of a rotation is outdated once that finishes.
+    newest = [keys.fingerprints[-1 if keys.phase is Phase.FINISHED else -2] for keys in exported]
     key_file = config.nodes.key_file
     with suppress(OSError):
         record = key_file.with_name(key_files.EXPORT_RECORD)

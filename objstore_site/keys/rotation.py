@@ -148,7 +148,8 @@ class Rotation:
 
     def _wait(self, attempt: Callable[[], list[str]]) -> None:
         """Repeat `attempt` until it returns no problem."""
-        deadline, reported = clock.monotonic() + self.wait_s, set()
+        deadline = clock.monotonic() + self.wait_s
+        reported: set[str] = set()
         while problems := attempt():
             if clock.monotonic() >= deadline:
                 raise OperationAborted(

@@ -106,7 +106,7 @@ def test_rotate_on_two_hosts_then_recover_from_an_export(tmp_path, use_tls):
 def rotate_under_load(first, second, login, tmp_path):
     s3 = client_for(endpoint(first), *login)
     s3.create_bucket(Bucket="keys")
-    s3.put_object(Bucket="keys", Key="old", Body=BODY, ServerSideEncryption="aws:kms")
+    s3.put_object(Bucket="keys", Key="old", Body=BODY, ServerSideEncryption="AES256")
     console, operator = first.console()
     request = {"bucket": "keys", "key": "old"}
     url = operator.post(f"{console}/api/v1/presign", json=request).json()["url"]
