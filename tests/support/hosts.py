@@ -8,6 +8,8 @@ import tempfile
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+import psycopg
+
 from benchmarks import processes
 from objstore_site.ha.reports import read_view
 from objstore_site.hosts import membership
@@ -116,6 +118,21 @@ class Cluster:
             return None
 
         return wait_for(primary, f"{members} members", within_s=240, tail=self.log_tail)
+
+    def wait_for_policy(self, name):
+        def is_chosen():
+            with psycopg.connect(self.running[0].database_url) as database:
+                return database.execute("SELECT policy FROM default_policy").fetchone() == (name,)
+
+        wait_for(is_chosen, f"the policy {name}", tail=self.log_tail)
+
+    def wait_until_data_survives_a_host(self):
+        def survives():
+            status = self.running[0].manage_json("cluster", "status")
+            stored = (status["stored"]["tolerance"]["nodes"], status["stored"]["journal"]["nodes"])
+            return all(stored) and status["feed"]["journal_lag_s"] == 0
+
+        wait_for(survives, "the data to be on several hosts", within_s=240, tail=self.log_tail)
 
     def log_tail(self):
         return "\n".join(f"===== {host.root.name}\n{host.log_tail()}" for host in self.hosts)
