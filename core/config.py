@@ -212,6 +212,19 @@ class Jobs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Backups:
+    """Backups of the database. Give every host the same values."""
+    enabled: bool = setting("true", "Take base backups on a schedule, and archive WAL between them.")
+    destination: str = setting("drives", "`drives`, an existing directory, or a Django storage: `s3`, `azure`, `gcs`, `sftp` or a class's dotted path.", kind=text.backup_destination)
+    options_file: Path | None = setting("", "JSON file with the options of the Django storage.", kind=text.optional_path)
+    interval_s: float = setting("86400", "Time between base backups.", kind=text.positive_number)
+    first_after_s: float = setting("600", "Delay before the first scheduled backup of a new or restored store.", kind=text.number)
+    keep_s: float = setting("259200", "How far back backups are kept. The newest one that passed its restore test never expires.", kind=text.number)
+    keep_at_most: int = setting("10", "Maximum number of tested base backups, even if that covers less time.", kind=text.positive)
+    scratch_dir: Path = setting("$home", "Existing directory for temporary files. A restore test needs room for a copy of the database.")
+
+
+@dataclass(frozen=True, kw_only=True)
 class Events:
     """Bucket notifications."""
     retry_s: float = setting("259200", "How long an event is retried before it becomes a dead letter.", kind=text.positive_number)
@@ -320,6 +333,7 @@ class Config:
     packing: Packing
     caches: Caches
     jobs: Jobs
+    backup: Backups
     events: Events
     lifecycle: Lifecycle
     crypto: Crypto

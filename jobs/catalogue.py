@@ -255,6 +255,19 @@ BATCH = Family(
     subject="bucket and request",
     external=True,
 )
+BACKUP = Family(
+    name="backup",
+    does="Backs up the database when due, expires old backups and replaces lost copies.",
+    every_s=60,
+    external=True,
+)
+BACKUP_WAL = Family(
+    name="backup_wal",
+    does="Archives the database's new WAL.",
+    every_s=60,
+    backoff_max_s=60.0,
+    external=True,
+)
 PARTITIONS = Family(
     name="partitions",
     does="Creates upcoming daily partitions and drops expired ones.",

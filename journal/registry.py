@@ -101,6 +101,8 @@ EXEMPT = {
     "axes_accessattemptexpiration": "Failed log-ins expire within minutes.",
     "axes_accessfailurelog": "Not used.",
     "axes_accesslog": "Not used.",
+    "backup": "Listed again from the destination.",
+    "backup_state": "A rebuilt database starts with a new base backup.",
     "capacity_sample": "History only.",
     "change": "The source of the journal.",
     "django_admin_log": "The audit table records the same actions.",

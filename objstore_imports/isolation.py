@@ -17,8 +17,8 @@ ROOT = Path(__file__).absolute().parents[1]
 PACKAGES = frozenset(
     {
         "activity", "buckets", "core", "dashboard", "jobs", "journal", "kms", "objects",
-        "objstore_django", "objstore_events", "objstore_imports", "objstore_site", "replication",
-        "rest", "s3", "storage_nodes", "tenants", "workers",
+        "objstore_backup", "objstore_django", "objstore_events", "objstore_imports",
+        "objstore_site", "replication", "rest", "s3", "storage_nodes", "tenants", "workers",
     }
 )  # fmt: skip
 

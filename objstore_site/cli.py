@@ -23,6 +23,7 @@ commands:
   cluster               show status, add hosts, verify data
   keys                  export, import and rotate the master key and the node key
   doctor                check this host and say how to fix what is wrong
+  backup                create, list, verify and restore database backups
   rebuild               restore a lost database from the drives
   help                  list all management commands
 

@@ -51,8 +51,11 @@ INSTALLED_APPS = [
     "activity",
     "objstore_events",
     "replication",
+    "objstore_backup",
     "workers",
 ]
+
+POSTGRES_INSTALLATION = "objstore_site.backups.installation.LocalInstallation"
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",

@@ -165,6 +165,17 @@ def secure_urls(raw: str) -> tuple[str, ...]:
     return urls
 
 
+def backup_destination(raw: str) -> str:
+    """`drives`, the name or dotted path of a Django storage, or an absolute directory."""
+    if raw.lower() in ("drives", "filesystem", "s3", "azure", "gcs", "sftp"):
+        return raw.lower()
+    if raw.startswith(("/", "~")):
+        return str(path(raw))
+    if "." in raw and all(part.isidentifier() for part in raw.split(".")):
+        return raw
+    raise ValueError("not drives, an absolute path, s3, azure, gcs, sftp or a storage class")
+
+
 def optional_path(raw: str) -> Path | None:
     return path(raw) if raw else None
 

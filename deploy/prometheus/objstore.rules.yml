@@ -214,6 +214,24 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The key provider {{ $labels.provider }} is unreachable or refuses requests."}
 
+      - alert: ObjstoreBackupOverdue
+        expr: max(objstore_backup_overdue) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations: {summary: "No recent database backup has passed its restore test."}
+
+      - alert: ObjstoreBackupWalLag
+        expr: max(objstore_backup_wal_lag_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The database cannot be restored to any time in the last 15 minutes."}
+
+      - alert: ObjstoreBackupDegraded
+        expr: max(objstore_backup_degraded_files) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "Some backup files lack a second copy in another failure domain."}
+
       - alert: ObjstoreJobsFailed
         expr: max by (family) (objstore_jobs{state="failed"}) > 0
         labels: {severity: warning}

@@ -22,7 +22,17 @@ from uuid import UUID
 from core.errors import ConfigurationError, StoreError
 from storage_nodes.formats.shard_file import HEADER_SIZE, footer_size, parse_footer
 from storage_nodes.formats.shard_file import parse_header as parse_shard_header
-from storage_nodes.formats.shard_name import JOURNAL, SHARDS, JournalName, ShardName, parse_name
+from storage_nodes.formats.shard_name import (
+    BACKUPS,
+    JOURNAL,
+    SHARDS,
+    BackupName,
+    FileName,
+    JournalName,
+    ShardName,
+    parse_name,
+)
+from storage_nodes.node import trash
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.identity import IDENTITY, DriveRefused, lock, read_identity
 
@@ -63,6 +73,15 @@ class Directory:
             name for _, name in self._named(self.path / JOURNAL) if isinstance(name, JournalName)
         )
 
+    def backups(self) -> list[str]:
+        """The names of the files of database backups."""
+        named = self._named(self.path / BACKUPS)
+        return [str(name) for _, name in named if isinstance(name, BackupName)]
+
+    def purged_until(self) -> float | None:
+        """The Unix time after which all that was trashed is still there; None: all of it is."""
+        return trash.purged_until(self.path)
+
     def survey(self) -> None:
         """Look at the header and the footer of every shard, and at the trash."""
         for folder in sorted((self.path / SHARDS).glob("??/??")):
@@ -73,7 +92,7 @@ class Directory:
             if isinstance(name, ShardName):
                 self.trashed[name] = path
 
-    def file(self, name: ShardName | JournalName) -> Path:
+    def file(self, name: FileName) -> Path:
         return self.path / name.path
 
     def quarantine(self, name: ShardName, reason: str) -> bool:
@@ -110,9 +129,7 @@ class Directory:
         self.shards.append(found)
         return found
 
-    def _named(
-        self, folder: Path, *, prefix: bool = False
-    ) -> Iterator[tuple[Path, ShardName | JournalName]]:
+    def _named(self, folder: Path, *, prefix: bool = False) -> Iterator[tuple[Path, FileName]]:
         try:
             listed = sorted(os.listdir(folder))
         except FileNotFoundError:

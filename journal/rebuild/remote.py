@@ -17,7 +17,7 @@ import urllib3
 from core import clock
 from core.errors import ConfigurationError
 from journal.rebuild.directories import Directory, FoundShard
-from storage_nodes.formats.shard_name import JournalName, ShardName
+from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability, tls
 
 # Surveying a large hard disk takes hours.
@@ -76,12 +76,19 @@ class RemoteDirectory(Directory):
             JournalName.parse(name) for name in self._host.ask(list[str], "journal", self.drive)
         ]
 
+    def backups(self) -> list[str]:
+        return list(self._host.ask(list[str], "backups", self.drive))
+
+    def purged_until(self) -> float | None:
+        found: float | None = self._host.ask(float | None, "purged_until", self.drive)
+        return found
+
     def survey(self) -> None:
         result = tuple[list[FoundShard], list[ShardName], dict[str, str]]
         self.shards, trashed, self.damaged = self._host.ask(result, "survey", self.drive)
         self.trashed = dict.fromkeys(trashed, self.path / "trash")
 
-    def file(self, name: ShardName | JournalName) -> Path:
+    def file(self, name: FileName) -> Path:
         """A local copy, which is empty if the host could not open the file."""
         copy = Path(self._host.downloads.name) / f"{self.drive}-{name}"
         with self._host.request("file", self.drive, name) as response, copy.open("wb") as out:

@@ -77,6 +77,10 @@ def _run(directory: Directory, operation: str, name: str = "", reason: str = "")
     match operation:
         case "journal":
             return [str(one) for one in directory.journal()]
+        case "backups":
+            return directory.backups()
+        case "purged_until":
+            return directory.purged_until()
         case "survey":
             directory.shards = []  # a rebuild may be run again
             directory.survey()

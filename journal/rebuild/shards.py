@@ -151,6 +151,27 @@ class Reconciler:
         [unreadable] = self._connection.execute(_UNREADABLE, (lost,)).fetchone() or (0,)
         self._report.versions_unreadable = unreadable
 
+    def after_restore(self) -> list[UUID]:
+        """The pass for a database that went back to a backup; returns the unreadable segments.
+
+        Newer files are expected, and are left for garbage collection.
+        """
+        lost: list[UUID] = []
+        for row in self._connection.execute(_SEGMENTS).fetchall():
+            segment = Segment(
+                row[0], row[1], row[2], row[3], row[4], list(row[5]), row[6], row[7], row[8]
+            )
+            if segment.state in ("dead", "writing"):
+                continue
+            if segment.state == "open":
+                self._restore_trashed(segment)
+                if self._present(segment) or not self._reach(segment):
+                    self._move_to_where_found(segment)
+                    continue
+            if not self._settle(segment):
+                lost.append(segment.id)
+        return lost
+
     # -- what there is --------------------------------------------------------------------------
 
     def _learn(self, directories: Sequence[Directory]) -> None:

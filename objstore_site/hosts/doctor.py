@@ -18,6 +18,7 @@ from core.version import VERSION
 from kms import control
 from kms.models import KmsKey
 from objstore_django import statements
+from objstore_site.backups import findings as backup_findings
 from objstore_site.hosts import redundancy, sharing
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
@@ -192,6 +193,7 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "clock": (_clock, _SYNC_CLOCKS),
     "nodes": (_nodes, _COPY_KEYS),
     "redundancy": (redundancy.check, "Run `objstore cluster status`."),
+    "backups": (backup_findings.check, "Run `objstore backup list`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
     "sharing": (sharing.check, "Run `objstore remote list` and `objstore events list`."),
 }

@@ -93,11 +93,52 @@ class JournalName:
         return cls(int(match[1], 16), int(match[2], 16), kind)
 
 
-FileName: TypeAlias = ShardName | JournalName
+BACKUPS = "backups"
+_BACKUP_PATTERN = re.compile(r"[a-z0-9][a-z0-9-]{0,119}\.bak", re.ASCII)
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class BackupName:
+    """One file of a database backup. Nodes do not interpret the name."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
+
+    @property
+    def folder(self) -> str:
+        return BACKUPS
+
+    @property
+    def path(self) -> str:
+        """Where the file lies, relative to its drive."""
+        return f"{BACKUPS}/{self}"
+
+    @property
+    def scope(self) -> str:
+        """What a capability for it names."""
+        return f"{BACKUPS}:{self}"
+
+    @staticmethod
+    def is_valid(text: str) -> bool:
+        return _BACKUP_PATTERN.fullmatch(text) is not None
+
+    @classmethod
+    def parse(cls, text: str) -> "BackupName":
+        """The name written as `text`; ValueError for anything else."""
+        if not cls.is_valid(text):
+            raise ValueError(f"not the name of a backup file: {text[:80]!r}")
+        return cls(text)
+
+
+FileName: TypeAlias = ShardName | JournalName | BackupName
 
 
 def parse_name(text: str) -> FileName:
     """The name of any file a drive keeps; ValueError for anything else."""
+    if text.endswith(".bak"):
+        return BackupName.parse(text)
     return JournalName.parse(text) if "-" in text else ShardName.parse(text)
 
 

@@ -26,7 +26,7 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
-from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
+from storage_nodes.formats.shard_name import BackupName, FileName, JournalName, ShardName
 from storage_nodes.node import listing
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
 from storage_nodes.node.drafts import Drafts, OpenFile
@@ -217,11 +217,23 @@ class Drive:
         self._verify()
         return listing.journal_names(self.disk, self._root, after, limit)
 
+    def backup_names(self) -> list[str]:
+        """Published files of database backups."""
+        self._verify()
+        return listing.backup_names(self.disk, self._root)
+
     # -- removing -----------------------------------------------------------------------------
 
     def trash(self, name: FileName) -> bool:
         with self._guard("trash"):
-            return self.trash_bin.put(name)
+            if not isinstance(name, BackupName):
+                return self.trash_bin.put(name)
+            # In the trash, an expired backup would displace the shards that newer ones need.
+            try:
+                self.disk.unlink(name.path, root=self._root.fd)
+            except FileNotFoundError:
+                return False
+            return True
 
     def restore(self, name: FileName) -> bool:
         with self._guard("restore"):

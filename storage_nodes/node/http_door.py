@@ -86,6 +86,8 @@ class HttpDoor:
                 web.post(f"{drive}/empty_trash", self._empty_trash),
                 web.get(f"{drive}/shards", self._names),
                 web.get(f"{drive}/journal", self._journal),
+                web.get("/backups", self._backup_drives),
+                web.get(f"{drive}/backups", self._backups),
                 web.get(drive + shard, self._read, allow_head=False),
                 web.get(f"{drive}{shard}/stat", self._stat),
                 web.post(f"{drive}{shard}/verify", self._verify),
@@ -208,6 +210,15 @@ class HttpDoor:
         limit = min(int(request.query.get("limit", 1000)), _MAX_NAMES)
         found = await _in_drive(slot, lambda drive: drive.journal_names(after, limit))
         return _json([str(name) for name in found])
+
+    async def _backup_drives(self, request: web.Request) -> web.Response:
+        """For a restore, which knows the node's address but not its name."""
+        self._check(request, "backups", "node", None)
+        return _json([str(slot.uuid) for slot in self._slots.slots if slot.uuid is not None])
+
+    async def _backups(self, request: web.Request) -> web.Response:
+        slot = self._allowed(request, "backups", None)
+        return _json(await _in_drive(slot, lambda drive: drive.backup_names()))
 
     # -- one shard ----------------------------------------------------------------------------
 

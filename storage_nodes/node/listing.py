@@ -3,7 +3,14 @@
 import os
 from collections.abc import Iterator
 
-from storage_nodes.formats.shard_name import JOURNAL, SHARDS, JournalName, ShardName
+from storage_nodes.formats.shard_name import (
+    BACKUPS,
+    JOURNAL,
+    SHARDS,
+    BackupName,
+    JournalName,
+    ShardName,
+)
 from storage_nodes.node.disk import Disk, OwnedFd
 
 
@@ -28,6 +35,15 @@ def journal_names(disk: Disk, root: OwnedFd, after: str, limit: int) -> list[Jou
         return []
     found = (_journal_name(text) for text in sorted(os.listdir(folder.fd)) if text > after)
     return [name for name in found if name][:limit]
+
+
+def backup_names(disk: Disk, root: OwnedFd) -> list[str]:
+    """The names of all backup files."""
+    try:
+        folder = OwnedFd(disk.open_folder(BACKUPS, root=root.fd))
+    except FileNotFoundError:
+        return []
+    return sorted(filter(BackupName.is_valid, os.listdir(folder.fd)))
 
 
 def _leaves(disk: Disk, root: OwnedFd, start: str) -> Iterator[tuple[str, OwnedFd]]:

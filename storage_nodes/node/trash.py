@@ -9,13 +9,16 @@ import re
 import threading
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from core import clock, failpoints
-from storage_nodes.formats.shard_name import FileName, parse_name
+from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
 
 FOLDER = "trash"
+# An empty file. Its modification time is when the newest shard that was purged had been trashed.
+PURGED = "trash.purged"
 _ENTRY = re.compile(r"([0-9]{1,16})-(.+)", re.ASCII)
 
 _renamed = failpoints.declare(
@@ -53,6 +56,7 @@ class Trash:
         self._entries: dict[FileName, _Entry] = {}
         # Of those that were looked at. Read without the lock, which an unlink may hold for long.
         self.size_bytes = 0
+        self._purged_ms = 0
         # Nothing is made here: a fenced drive must be served for reading as it is. Nor are files
         # looked at: there may be very many, and nobody can read the drive until this is done.
         for text in sorted(_names(root.fd)):
@@ -174,7 +178,22 @@ class Trash:
         with self._lock:
             now = self._entries.get(entry.name)
             is_there = now is not None and now.at_ms == entry.at_ms and self._unlink(now)
+            if is_there and isinstance(entry.name, ShardName):
+                self._record_purge(entry.at_ms)
         return size_bytes if is_there else None
+
+    def _record_purge(self, at_ms: int) -> None:
+        """Only a restore's report reads it, so a failure is no reason to fence the drive."""
+        if at_ms <= self._purged_ms:
+            return
+        with suppress(OSError):
+            with suppress(FileNotFoundError):
+                recorded_ns = os.stat(PURGED, dir_fd=self._root.fd).st_mtime_ns
+                at_ms = max(at_ms, recorded_ns // 1_000_000)
+            flags = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC
+            file = OwnedFd(os.open(PURGED, flags, 0o600, dir_fd=self._root.fd))
+            os.utime(file.fd, ns=(at_ms * 1_000_000, at_ms * 1_000_000))
+            self._purged_ms = at_ms
 
     def _are_one(self, path: str, other: str) -> bool:
         return os.path.samestat(
@@ -207,6 +226,14 @@ class Trash:
         if entry.path != f"{FOLDER}/{text}":
             return
         self._enter(entry)
+
+
+def purged_until(drive: Path) -> float | None:
+    """The Unix time after which all that the drive trashed is still there; None: all of it is."""
+    try:
+        return (drive / PURGED).stat().st_mtime
+    except FileNotFoundError:
+        return None
 
 
 def _names(root: int) -> list[str]:

@@ -12,6 +12,7 @@ from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
 from objects.services.tiers import report as tier_report
+from objstore_backup import status as backup_status
 from objstore_django import statements
 from objstore_events import delivery
 from replication import links
@@ -83,6 +84,7 @@ def measure() -> None:
     metrics.jobs_waiting.values = {
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
+    backup_status.measure()
     delivery.measure()
     links.measure()
     tier_report.measure()

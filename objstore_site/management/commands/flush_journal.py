@@ -4,6 +4,9 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
+from core.errors import StoreError
+from objstore_backup import archiver
+from objstore_backup.models import BackupState
 from workers.handlers.journaling.journal_flush import flush
 
 
@@ -15,3 +18,9 @@ class Command(BaseCommand):
         if why := flush():
             raise CommandError(f"The journal cannot be flushed. {why}")
         self.stdout.write("The journal is up to date.")
+        # So that a stopped store can be restored up to its last commit.
+        if BackupState.objects.exclude(chain="").exists():
+            try:
+                archiver.archive_new_wal(lambda: None)
+            except (StoreError, OSError) as error:
+                self.stderr.write(f"The last WAL was not archived: {error}")

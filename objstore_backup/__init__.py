@@ -1,0 +1,1 @@
+"""Database backups: base backups, archived WAL, retention and restore."""

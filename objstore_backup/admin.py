@@ -1,0 +1,20 @@
+"""Backups in the admin, read-only."""
+
+from django.contrib import admin
+
+from objstore_backup.models import Backup, BackupState
+from objstore_django.admin_base import ReadOnlyAdmin
+
+
+@admin.register(Backup)
+class BackupAdmin(ReadOnlyAdmin):
+    list_display = ("id", "state", "finished", "restorable_until", "tested", "stored_bytes")
+    list_filter = ("state",)
+    search_fields = ("^id",)
+    ordering = ("-finished",)
+
+
+@admin.register(BackupState)
+class BackupStateAdmin(ReadOnlyAdmin):
+    list_display = ("destination", "attempted", "archived", "error", "wal_error", "unavailable")
+    search_fields = ("destination",)

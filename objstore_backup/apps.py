@@ -1,0 +1,8 @@
+"""The Django application `objstore_backup`."""
+
+from django.apps import AppConfig
+
+
+class BackupConfig(AppConfig):
+    name = "objstore_backup"
+    verbose_name = "Database backups"

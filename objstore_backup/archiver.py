@@ -1,0 +1,162 @@
+"""Copies new WAL from the primary to the destination.
+
+The slot only keeps WAL on the server. It is advanced after the upload, and not by `pg_receivewal`,
+which would release WAL as soon as it is in scratch space. An unbroken run of archived WAL is a
+chain. Whenever WAL may have been missed, the chain ends, and the next base backup begins another.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+
+from core.config import config
+from core.errors import BackupError, BackupToolFailed, StoreError
+from objstore_backup import envelope, names, scratch, timelines
+from objstore_backup.destinations.base import Check, Destination
+from objstore_backup.destinations.opening import open_destination
+from objstore_backup.models import Backup, BackupState
+from objstore_backup.names import WalRange
+from objstore_backup.postgres import primary as primaries
+from objstore_backup.postgres import programs
+from objstore_backup.postgres.primary import Primary
+
+log = logging.getLogger(__name__)
+
+LOCK = "wal"
+# Bounds the scratch space.
+SEGMENTS_PER_BATCH = 4
+RECEIVE_TIMEOUT_S = 300.0
+# With less than this above the reserve, a disk cannot afford WAL that waits for the destination.
+LOW_SPACE_BYTES = 1 << 30
+
+
+def archive_new_wal(check: Check) -> None:
+    """One round. A failure is recorded in `BackupState.wal_error`, and raised."""
+    with primaries.connect() as primary, primary.lock(LOCK, check) as is_held:
+        state = BackupState.load()
+        if not is_held:
+            return
+        if not state.chain or not config().backup.enabled:
+            # Patroni creates the slot whether or not anything is archived.
+            primary.drop_slot()
+            BackupState.objects.exclude(chain="").update(chain="", archived=None, wal_error="")
+            return
+        try:
+            with open_destination() as destination:
+                if destination.description != state.destination:
+                    end_chain(primary, "The destination has changed.")
+                else:
+                    catch_up(primary, destination, check)
+        except (StoreError, OSError) as error:
+            BackupState.change(wal_error=getattr(error, "message", str(error)))
+            if _is_database_disk_low():
+                end_chain(primary, f"The database's disk is nearly full, and: {error}")
+            raise
+
+
+def begin_chain(primary: Primary) -> str:
+    """Archive from now on, unless that is under way. Returns the chain; empty if it cannot be.
+
+    The caller holds `LOCK`.
+    """
+    reason = primary.why_no_slot()
+    BackupState.change(wal_unavailable=reason)
+    if reason:
+        end_chain(primary, "")
+        return ""
+    chain = BackupState.load().chain
+    if chain and primary.has_slot():
+        return chain
+    # The chain is forgotten first, so that it is never continued with the new slot.
+    BackupState.change(chain="")
+    primary.create_slot()
+    lsn, now = primary.flushed_lsn(), primary.now()
+    chain, start = names.new_id(now), lsn - lsn % primary.segment_bytes
+    BackupState.change(chain=chain, timeline=0, archived_lsn=start, archived=now, wal_error="")
+    return chain
+
+
+def end_chain(primary: Primary, reason: str) -> None:
+    """Stop archiving and release the server's WAL. The caller holds `LOCK`."""
+    if reason:
+        log.warning("WAL archiving stopped until the next base backup", extra={"why": reason})
+    BackupState.change(chain="", wal_error=reason)
+    primary.drop_slot()
+
+
+def catch_up(primary: Primary, destination: Destination, check: Check) -> None:
+    """Archive all that is committed by now, or end the chain. The caller holds `LOCK`."""
+    state = BackupState.load()
+    if not state.chain:
+        return
+    if reason := primary.why_no_slot():
+        end_chain(primary, reason)
+        return
+    if not primary.has_slot():
+        end_chain(primary, "The replication slot was lost, so the archived WAL has a gap.")
+        return
+    spans = primary.history()
+    if spans[-1].timeline != state.timeline:
+        name = names.history(state.chain, spans[-1].timeline)
+        destination.write(name, timelines.format_history(spans))
+        BackupState.change(timeline=spans[-1].timeline)
+    at = primary.commit_marker()
+    position, target, size = state.archived_lsn, primary.flushed_lsn(), primary.segment_bytes
+    while position < target:
+        span = timelines.span_at(spans, position)
+        end = min(target, span.end, position - position % size + SEGMENTS_PER_BATCH * size)
+        try:
+            for start, content in _receive(primary, span.timeline, position, end, check):
+                stop = start + len(content)
+                piece = WalRange(state.chain, span.timeline, start, stop, at, stop == target)
+                destination.write(piece.name, content)
+        except BackupToolFailed as error:
+            if "has already been removed" not in error.message:
+                raise
+            end_chain(primary, "The server no longer has WAL that was not archived.")
+            return
+        position = end
+        BackupState.change(archived_lsn=position)
+        primary.advance_slot(position)
+    BackupState.change(archived=at, wal_error="")
+    Backup.objects.filter(chain=state.chain).update(restorable_until=names.floor_ms(at))
+
+
+def _receive(
+    primary: Primary, timeline: int, start: int, end: int, check: Check
+) -> Iterator[tuple[int, bytes]]:
+    """The WAL [start, end) in pieces that each lie within one segment, with their positions."""
+    size = primary.segment_bytes
+    with scratch.directory() as work:
+        scratch.require_space(work, end - start + 2 * size, "receiving WAL")
+        # pg_receivewal starts at the beginning of the newest partial file that it finds.
+        (work / f"{timelines.segment_name(timeline, start, size)}.partial").touch()
+        connection, variables = primary.tool_arguments()
+        # It stops once it is past --endpos.
+        last = timelines.format_lsn(end - 1)
+        command = ["pg_receivewal", *connection, "--directory", str(work), "--endpos", last]
+        command += ["--no-loop", "--no-sync", "--verbose"]
+        said = programs.run(
+            primary.major, command, check, timeout_s=RECEIVE_TIMEOUT_S, variables=variables
+        )
+        # It also exits with 0 on a signal, and leaves zeros where the rest would be.
+        if "stopped log streaming at" not in said:
+            raise BackupError(f"pg_receivewal ended early: {said}")
+        while start < end:
+            check()
+            path = work / timelines.segment_name(timeline, start, size)
+            length = min(end - start, size - start % size, envelope.MAX_CONTENT_BYTES)
+            with (path if path.exists() else path.with_suffix(".partial")).open("rb") as file:
+                file.seek(start % size)
+                content = file.read(length)
+            if len(content) != length:
+                raise BackupError(f"pg_receivewal left {path.name} incomplete.")
+            yield start, content
+            start += length
+
+
+def _is_database_disk_low() -> bool:
+    """Known only for an embedded server on this host."""
+    data = config().home / "postgresql"
+    return data.is_dir() and scratch.spare_bytes(data) < LOW_SPACE_BYTES

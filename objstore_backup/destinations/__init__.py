@@ -1,0 +1,1 @@
+"""Where backup files are kept: on the drives, in a directory or on a Django storage."""

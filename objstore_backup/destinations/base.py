@@ -1,0 +1,61 @@
+"""What every destination offers: small, immutable files that are encrypted on the way."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection
+
+from objstore_backup import envelope
+
+# Called often during long work, which it may end by raising.
+Check = Callable[[], None]
+
+
+class Destination(ABC):
+    """Failures are `BackupError`, or `BackupDamaged` if a file is missing or corrupt."""
+
+    # Identifies the destination in messages and in the database, so it holds no secret.
+    description: str
+    is_writable = True
+
+    def __init__(self) -> None:
+        # Places that the last listing could not reach, with the reason.
+        self.unreachable: dict[str, str] = {}
+
+    def write(self, name: str, content: bytes) -> int:
+        """Encrypt and store the content durably. Returns the size of the file."""
+        file = envelope.seal(name, content)
+        self.put(name, file)
+        return len(file)
+
+    def read(self, name: str) -> bytes:
+        """The decrypted content."""
+        return envelope.unseal(name, self.get(name))
+
+    @abstractmethod
+    def names(self) -> Collection[str]:
+        """The names of all files."""
+
+    @abstractmethod
+    def put(self, name: str, file: bytes) -> None:
+        """Store an encrypted file."""
+
+    @abstractmethod
+    def get(self, name: str) -> bytes:
+        """An encrypted file."""
+
+    @abstractmethod
+    def delete(self, name: str) -> None:
+        """Delete a file if it exists."""
+
+    def prepare(self) -> None:
+        """Set up a destination that has not been used yet."""
+        return
+
+    def replicate(self, check: Check) -> int:
+        """Replace lost copies of the files last listed. Returns how many still lack one."""
+        return 0
+
+    def close(self) -> None:
+        """Release connections."""
+        return

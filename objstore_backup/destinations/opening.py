@@ -1,0 +1,75 @@
+"""Opening the configured destination, with or without a database."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+
+from core.config import config
+from core.errors import InvalidArgument, StoreError
+from journal.rebuild.directories import Directory
+from journal.rebuild.remote import RemoteHost
+from objstore_backup.destinations.base import Destination
+from objstore_backup.destinations.drive_access import (
+    DriveFiles,
+    LocalDrive,
+    NodeClient,
+    OpenedDrive,
+)
+from objstore_backup.destinations.drives import DRIVES, ClusterDrives, ReadOnlyDrives
+from objstore_backup.destinations.storage import StorageDestination
+from storage_nodes.node import keyfile
+
+
+def uses_drives() -> bool:
+    return config().backup.destination == DRIVES
+
+
+def open_destination() -> closing[Destination]:
+    """The destination of a running store."""
+    return closing(ClusterDrives() if uses_drives() else _storage())
+
+
+def find_backups(
+    paths: Sequence[Path] = (), nodes: Sequence[str] = (), opened: Sequence[Directory] = ()
+) -> closing[Destination]:
+    """The destination, found without a database. Pass it to `catalog.read`.
+
+    Backups on drives are looked for in the local `paths`, in drives that are `opened` already, and
+    at the `nodes`: URLs of running node daemons or of `objstore rebuild --serve`.
+    """
+    if not uses_drives():
+        return closing(_storage())
+    drives: list[DriveFiles] = [*map(LocalDrive, paths), *map(OpenedDrive, opened)]
+    clients = [NodeClient(url.strip()) for url in nodes]
+    try:
+        for client in clients:
+            drives += _drives_at(client)
+    except BaseException:
+        for client in clients:
+            client.close()
+        raise
+    return closing(ReadOnlyDrives(drives, clients))
+
+
+def served_drives(url: str) -> list[Directory]:
+    """The drives of a host that runs `objstore rebuild --serve`."""
+    return RemoteHost(url, keyfile.load(config().nodes.key_file).secret).directories()
+
+
+def _drives_at(client: NodeClient) -> Sequence[DriveFiles]:
+    try:
+        return client.drives()
+    except StoreError as error:
+        try:
+            return [OpenedDrive(directory) for directory in served_drives(client.address)]
+        except StoreError:
+            raise InvalidArgument(
+                f"{client.address} is neither a node of this store nor `objstore rebuild --serve`:"
+                f" {error.message}"
+            ) from None
+
+
+def _storage() -> Destination:
+    return StorageDestination(config().backup, keyfile.load(config().nodes.key_file).cluster)

@@ -1,0 +1,63 @@
+"""Upkeep of the destination: retention, lost copies, and the rows that monitoring reads."""
+
+from __future__ import annotations
+
+from django.db import transaction
+from django.db.models.functions import Now
+
+from core.config import config
+from objstore_backup import catalog as catalogs
+from objstore_backup import names, retention
+from objstore_backup.catalog import Catalog, Entry
+from objstore_backup.destinations.base import Check, Destination
+from objstore_backup.models import Backup, BackupState
+from objstore_backup.postgres.primary import Primary
+
+# Held by whoever writes, tests or deletes base backups.
+LOCK = "base"
+
+
+def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
+    """Returns the catalog as it is afterwards. The caller holds `LOCK`."""
+    # Before the listing, which then has at least the WAL that this row knows of.
+    state = BackupState.load()
+    catalog = catalogs.read(destination)
+    if expired := retention.expired(catalog, config().backup, primary.now(), state.chain):
+        for name in expired:
+            check()
+            destination.delete(name)
+        catalog = catalogs.read(destination)
+    with transaction.atomic():
+        Backup.objects.all().delete()
+        Backup.objects.bulk_create(
+            Backup(**entry.to_dict(), chain=_live_chain(entry, state)) for entry in catalog.entries
+        )
+    degraded = destination.replicate(check)
+    BackupState.change(
+        maintained=Now(),
+        maintenance_error=next(iter(catalog.damaged.values()), ""),
+        degraded_files=degraded,
+    )
+    return catalog
+
+
+def delete_unfinished(destination: Destination) -> None:
+    """Delete what interrupted backups left. The caller holds `LOCK`.
+
+    A backup with a test result or a row was finished, even if its manifest is out of reach now.
+    """
+    owners = {
+        name: match[1] for name in destination.names() if (match := names.OF_BACKUP.fullmatch(name))
+    }
+    finished = {owner for name, owner in owners.items() if not name.startswith("base-")}
+    finished.update(Backup.objects.values_list("id", flat=True))
+    for name, owner in owners.items():
+        if owner not in finished and not destination.unreachable:
+            destination.delete(name)
+
+
+def _live_chain(entry: Entry, state: BackupState) -> str:
+    """The chain being archived, if the backup's WAL reaches its end without a gap."""
+    if entry.manifest.chain != state.chain or entry.until is None or state.archived is None:
+        return ""
+    return state.chain if entry.until >= names.floor_ms(state.archived) else ""

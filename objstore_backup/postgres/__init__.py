@@ -1,0 +1,1 @@
+"""Running PostgreSQL's own tools against the primary and against restored copies."""

@@ -1,0 +1,141 @@
+"""Making a restored database agree with the drives and tiers, before the store starts on it.
+
+The drives are locked meanwhile, so no node purges their trash, and every shard that the database
+needs has its name back before one runs again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+from uuid import UUID
+
+from core.db.conninfo import Connection
+from core.errors import StoreError
+from jobs.catalogue import COLLECT, COLLECT_REMOTE
+from journal.rebuild import directories as drives
+from journal.rebuild.directories import Directory
+from journal.rebuild.report import Report
+from journal.rebuild.shards import Reconciler
+from objects.tiers import remote
+
+MAX_LISTED = 10_000
+_PARALLEL_CHECKS = 8
+
+_PAUSE = """
+INSERT INTO job_family (name, paused, changed) VALUES (%s, true, now())
+ON CONFLICT (name) DO UPDATE SET paused = true, changed = now()
+"""
+# Files of the abandoned future have epochs that the restored sequence would hand out again.
+_SKIP_EPOCHS = """
+SELECT setval('layout_epoch_seq', greatest(last_value, %s) + %s) FROM layout_epoch_seq
+"""
+_EPOCH_MARGIN = 100_000
+_LIVE_COPIES = """
+SELECT id, version_id, least(size, chunk_bytes) FROM remote_copy r
+ WHERE state = 'live' AND tier_id = %s AND chunks > 0 AND id > %s ORDER BY id LIMIT 1000
+"""
+# A version can be read from either its extents or its remote copy.
+_UNREADABLE = """
+WITH broken AS (
+    SELECT DISTINCT version_id AS id FROM extent WHERE segment_id = ANY (%(segments)s::uuid[])
+), lost AS (
+    SELECT id FROM broken WHERE NOT EXISTS (
+        SELECT FROM remote_copy r WHERE r.version_id = broken.id AND r.state = 'live')
+    UNION
+    SELECT id FROM unnest(%(versions)s::uuid[]) AS gone (id)
+     WHERE id IN (SELECT id FROM broken)
+        OR NOT EXISTS (SELECT FROM extent WHERE version_id = gone.id)
+)
+SELECT b.name, v.key, v.id, v.is_null, count(*) OVER ()
+  FROM lost JOIN version v USING (id) JOIN bucket b ON b.id = v.bucket_id
+ ORDER BY b.name, v.key, v.rank LIMIT %(most)s
+"""
+_BROKEN_UPLOADS = """
+SELECT count(DISTINCT p.upload_id) FROM extent e JOIN part p ON p.id = e.part_id
+ WHERE e.segment_id = ANY (%s::uuid[])
+"""
+
+
+@dataclass
+class Outcome:
+    """The fields are an interface: `backup restore --json` prints them."""
+
+    shards_from_trash: int = 0
+    shards_to_repair: int = 0
+    unreadable_count: int = 0
+    # The first `MAX_LISTED`, each with bucket, key and version_id.
+    unreadable: list[dict[str, Any]] = field(default_factory=list)
+    broken_uploads: int = 0
+    drives_missing: list[str] = field(default_factory=list)
+    tiers_unreachable: dict[str, str] = field(default_factory=dict)
+    collection_paused: bool = False
+    notes: list[str] = field(default_factory=list)
+
+
+def trash_horizon(directories: Sequence[Directory]) -> datetime | None:
+    """The drives have all data for any time after this one. None if they have purged nothing."""
+    times = [at for directory in directories if (at := directory.purged_until()) is not None]
+    return datetime.fromtimestamp(max(times), UTC) if times else None
+
+
+def reconcile(connection: Connection, directories: Sequence[Directory]) -> Outcome:
+    """The steps after a restore, in one transaction. No part of the store may be running."""
+    drives.survey(directories)
+    report = Report()
+    with connection.transaction():
+        # The journal begins a new history, and backups a new chain.
+        connection.execute("DELETE FROM journal_state")
+        connection.execute("DELETE FROM backup")
+        connection.execute(
+            "UPDATE backup_state SET chain = '', archived = NULL, attempted = NULL, failures = 0,"
+            " error = '', wal_error = '', maintained = NULL, created = now()"
+        )
+        shards = Reconciler(connection, directories, report)
+        segments = shards.after_restore()
+        trashed = [name.epoch for directory in directories for name in directory.trashed]
+        newest_epoch = max([shards.newest_epoch, *trashed])
+        connection.execute(_SKIP_EPOCHS, (newest_epoch, _EPOCH_MARGIN))
+        outcome = Outcome(
+            shards_from_trash=report.shards_restored,
+            shards_to_repair=report.shards_missing,
+            drives_missing=report.drives_missing,
+            notes=[note.replace("in the journal", "in the backup") for note in report.notes],
+        )
+        versions = asyncio.run(_lost_remote_copies(connection, outcome))
+        lost = {"segments": segments, "versions": versions, "most": MAX_LISTED}
+        for bucket, key, version, is_null, count in connection.execute(_UNREADABLE, lost):
+            version_id = "null" if is_null else version.hex
+            outcome.unreadable.append({"bucket": bucket, "key": key, "version_id": version_id})
+            outcome.unreadable_count = count
+        outcome.broken_uploads = connection.execute(_BROKEN_UPLOADS, (segments,)).fetchall()[0][0]
+        # What the database does not know of may be the only copy of what it cannot read.
+        if outcome.unreadable_count or outcome.tiers_unreachable:
+            outcome.collection_paused = True
+            for family in (COLLECT, COLLECT_REMOTE):
+                connection.execute(_PAUSE, (family.name,))
+    return outcome
+
+
+async def _lost_remote_copies(connection: Connection, outcome: Outcome) -> list[UUID]:
+    """The versions whose remote copy is gone. Blobs are deleted from the first on."""
+    lost: list[UUID] = []
+    tiers = "SELECT name, backend, options, host_key FROM storage_class WHERE backend <> ''"
+    for name, backend, options, host_key in connection.execute(tiers).fetchall():
+        after = UUID(int=0)
+        try:
+            while page := connection.execute(_LIVE_COPIES, (name, after)).fetchall():
+                tier = remote.connect(name, backend, bytes(options), host_key)
+                await tier.check()
+                for at in range(0, len(page), _PARALLEL_CHECKS):
+                    batch = page[at : at + _PARALLEL_CHECKS]
+                    checks = (tier.has(remote.blob_name(copy, 0), size) for copy, _, size in batch)
+                    found = zip(batch, await asyncio.gather(*checks), strict=True)
+                    lost += [row[1] for row, is_there in found if not is_there]
+                after = page[-1][0]
+        except StoreError as error:
+            outcome.tiers_unreachable[name] = error.message
+    return lost

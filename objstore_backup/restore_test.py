@@ -1,0 +1,54 @@
+"""Testing a backup by restoring it into scratch space and querying it."""
+
+from __future__ import annotations
+
+from core import clock
+from core.errors import BackupDamaged
+from objstore_backup import catalog, names
+from objstore_backup.destinations.base import Check, Destination
+from objstore_backup.postgres import recovery
+
+# Sequential scans, so that every page of the tables that locate the data is read and checked.
+_QUERIES = (
+    "SET enable_indexscan = off",
+    "SET enable_indexonlyscan = off",
+    "SET enable_bitmapscan = off",
+    "SELECT count(*) FROM bucket",
+    "SELECT count(*) FROM segment",
+    "SELECT count(*) FROM extent",
+)
+
+
+def run(destination: Destination, backup_id: str, check: Check, *, replay_all: bool) -> int:
+    """Returns the number of versions in the restored database, or raises `BackupDamaged`.
+
+    `replay_all` also tests the WAL after the backup's end. The result is stored with the backup,
+    unless the test could not be run, as for lack of space.
+    """
+    entry = catalog.read(destination).get(backup_id)
+    if entry.state == catalog.INCOMPLETE:
+        raise BackupDamaged(f"Files of the backup {entry.id} are missing.")
+    to = None if replay_all else entry.manifest.finished
+    try:
+        with recovery.recovered(destination, entry, check, to=to) as connection:
+            for query in _QUERIES:
+                connection.execute(query)
+            versions = int(connection.execute("SELECT count(*) FROM version").fetchall()[0][0])
+    except BackupDamaged as error:
+        if replay_all:
+            # Damage in later WAL does not condemn the base backup, which gets its own verdict.
+            run(destination, backup_id, check, replay_all=False)
+            raise BackupDamaged(
+                f"The base backup is intact, but later WAL is not. {error.message} Run"
+                " `objstore backup create`."
+            ) from None
+        _record(destination, entry.id, error.message)
+        raise
+    _record(destination, entry.id, "")
+    return versions
+
+
+def _record(destination: Destination, backup_id: str, error: str) -> None:
+    if destination.is_writable:
+        name = names.test_result(backup_id, clock.now(), passed=not error)
+        destination.write(name, error.encode())

@@ -1,0 +1,71 @@
+"""What the periodic `backup` job does: a base backup when one is due, and upkeep otherwise."""
+
+from __future__ import annotations
+
+import logging
+from datetime import datetime, timedelta
+
+from core.config import config
+from core.errors import BackupUnavailable, StoreError
+from objstore_backup import base_backup, maintenance
+from objstore_backup.destinations.base import Check
+from objstore_backup.destinations.opening import open_destination, uses_drives
+from objstore_backup.models import Backup, BackupState
+from objstore_backup.postgres import primary as primaries
+from objstore_django import statements
+
+log = logging.getLogger(__name__)
+
+# Between two attempts. It doubles with each failure, up to the second value.
+RETRY_S, MAX_RETRY_S = 300.0, 3600.0
+# Listing a remote destination may cost money, and it has no copies for us to replace.
+REMOTE_UPKEEP_S = 900.0
+
+
+def tick(check: Check) -> None:
+    """Do what is due. Failures are recorded in `BackupState`, and raised."""
+    if not config().backup.enabled:
+        return
+    state, now = BackupState.load(), statements.one("SELECT now()")
+    is_fresh = state.maintained and abs(now - state.maintained).total_seconds() < REMOTE_UPKEEP_S
+    try:
+        # First, so that a backup that was lost is replaced, and expired ones make room.
+        if state.destination and (uses_drives() or not is_fresh) and not _maintain(state, check):
+            return
+    except (StoreError, OSError) as error:
+        BackupState.change(maintenance_error=getattr(error, "message", str(error)))
+        raise
+    if is_due(BackupState.load(), now):
+        try:
+            base_backup.create(check, is_scheduled=True)
+        except BackupUnavailable as error:
+            log.info("The database cannot be backed up", extra={"why": error.message})
+
+
+def is_due(state: BackupState, now: datetime) -> bool:
+    """Whether to take a base backup now."""
+    settings = config().backup
+    if state.attempted is None:
+        if (now - state.created).total_seconds() < settings.first_after_s:
+            return False
+    else:
+        wait_s = min(RETRY_S * 2 ** min(max(state.failures - 1, 0), 10), MAX_RETRY_S)
+        if abs(now - state.attempted).total_seconds() < min(wait_s, settings.interval_s):
+            return False
+    newest = Backup.objects.filter(state=Backup.State.VERIFIED).order_by("finished").last()
+    if newest is None or now - newest.finished >= timedelta(seconds=settings.interval_s):
+        return True
+    # After a gap, only a new base backup makes the present restorable again.
+    return not state.wal_unavailable and (not state.chain or newest.chain != state.chain)
+
+
+def _maintain(state: BackupState, check: Check) -> bool:
+    """False if a backup or a restore test is running."""
+    with primaries.connect() as primary, primary.lock(maintenance.LOCK, check) as is_held:
+        if is_held:
+            with open_destination() as destination:
+                if destination.description == state.destination:
+                    maintenance.run(primary, destination, check)
+                else:
+                    Backup.objects.all().delete()
+        return is_held

@@ -1,0 +1,76 @@
+"""The state of backups for status, metrics and the doctor. It reads only the database."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from core.config import config
+from core.observability import metrics
+from objstore_backup.models import Backup, BackupState
+from objstore_django import statements
+
+OFF, UNAVAILABLE, PENDING, OK, OVERDUE = "off", "unavailable", "pending", "ok", "overdue"
+# How late a backup may be: it takes time, and is retried.
+GRACE_S = 2 * 3600.0
+MAX_WAL_LAG_S = 900.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Status:
+    """The fields are an interface: `backup list --json` prints them."""
+
+    state: str
+    message: str
+    last_verified: datetime | None = None
+    age_s: float | None = None
+    wal_lag_s: float | None = None
+    # Why no WAL is archived, if the server does not allow it.
+    wal_unavailable: str = ""
+    degraded_files: int = 0
+    errors: tuple[str, ...] = ()
+
+
+def current() -> Status:
+    settings = config().backup
+    if not settings.enabled:
+        return Status(state=OFF, message="Scheduled backups are turned off.")
+    now, row = statements.one("SELECT now()"), BackupState.objects.first()
+    if row is None:
+        return Status(state=PENDING, message="The first backup is not due yet.")
+    newest = Backup.objects.filter(state=Backup.State.VERIFIED).order_by("finished").last()
+    if row.unavailable and not row.destination:
+        return Status(state=UNAVAILABLE, message=f"Backups are not possible. {row.unavailable}")
+    age_s = (now - (newest.finished if newest else row.created)).total_seconds()
+    allowed_s = GRACE_S + (settings.interval_s if newest else settings.first_after_s)
+    if age_s > allowed_s:
+        state, message = OVERDUE, "No recent backup has passed its restore test."
+    elif newest is None:
+        state, message = PENDING, "No backup has passed its restore test yet."
+    else:
+        state, message = OK, "Backups are up to date."
+    wal_lag_s = None
+    if newest and not row.wal_unavailable:
+        wal_lag_s = max(0.0, (now - (newest.restorable_until or newest.finished)).total_seconds())
+        if state == OK and wal_lag_s > MAX_WAL_LAG_S:
+            message = "The base backup is up to date, but the archived WAL is not."
+    errors = (row.unavailable, row.error, row.wal_error, row.maintenance_error)
+    return Status(
+        state=state,
+        message=message,
+        last_verified=newest.finished if newest else None,
+        age_s=max(0.0, age_s) if newest else None,
+        wal_lag_s=wal_lag_s,
+        wal_unavailable=row.wal_unavailable,
+        degraded_files=row.degraded_files,
+        errors=tuple(dict.fromkeys(filter(None, errors))),
+    )
+
+
+def measure() -> None:
+    """Set the gauges. An age that does not exist is left out."""
+    found = current()
+    metrics.backup_overdue.set(int(found.state == OVERDUE))
+    metrics.backup_age.values = {} if found.age_s is None else {(): found.age_s}
+    metrics.backup_wal_lag.values = {} if found.wal_lag_s is None else {(): found.wal_lag_s}
+    metrics.backup_degraded.set(found.degraded_files)

@@ -1,0 +1,1 @@
+"""Restoring the database of a home from a backup."""

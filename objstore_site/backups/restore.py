@@ -1,0 +1,144 @@
+"""Restoring a backup into a data directory, or in place of a home's embedded database."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+
+from core import clock
+from core.config import config
+from core.errors import BackupError
+from journal.rebuild.directories import Directory, open_all
+from objstore_backup import catalog, reconcile
+from objstore_backup.catalog import time_text
+from objstore_backup.destinations.opening import find_backups, served_drives
+from objstore_backup.postgres import recovery
+from objstore_django.commands import ACTOR
+from objstore_site.local.home import Home
+from objstore_site.local.postgres import EmbeddedPostgres
+from storage_nodes.node import keyfile
+
+_AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES (%s, 'backup.restore', %s, %s)"
+
+
+@dataclass(kw_only=True)
+class Restored:
+    """The fields are an interface: `backup restore --json` prints them."""
+
+    backup: str
+    restored_to: datetime
+    # The drives have all data for any later time. None if they have purged nothing.
+    trash_reaches_back_to: datetime | None
+    data_directory: Path
+    old_data_directory: Path | None = None
+    outcome: reconcile.Outcome | None = None
+    drives_refused: dict[str, str] = field(default_factory=dict)
+
+
+def open_drives(
+    paths: Sequence[Path], nodes: Sequence[str]
+) -> tuple[list[Directory], dict[str, str]]:
+    """Lock this host's drives, and reach the hosts that run `objstore rebuild --serve`.
+
+    Also returns the paths that are not usable drives, with the reason.
+    """
+    directories, refused = open_all(paths)
+    for url in nodes:
+        directories += served_drives(url)
+    if not directories:
+        raise BackupError("No drive was found. Name the drives with --drive or --node.")
+    key_file = config().nodes.key_file
+    if {directory.cluster for directory in directories} != {keyfile.load(key_file).cluster}:
+        raise BackupError(f"The drives belong to another store than {key_file}.")
+    return directories, {str(path): reason for path, reason in refused.items()}
+
+
+def restore_into(
+    data: Path,
+    directories: Sequence[Directory],
+    *,
+    to: datetime | None = None,
+    backup_id: str | None = None,
+    dry_run: bool = False,
+    say: Callable[[str], object] = lambda text: None,
+) -> Restored:
+    """Make `data` the cleanly stopped data directory of the store as it was at `to`.
+
+    `directories` are all drives of the store (`open_drives`), and no server may run in `data`. An
+    existing directory is renamed, and only after everything else has succeeded.
+    """
+    with find_backups(opened=directories) as destination:
+        entry = catalog.read(destination).choose(to, backup_id)
+        assert entry.until is not None
+        result = Restored(
+            backup=entry.id,
+            restored_to=to or entry.until,
+            trash_reaches_back_to=reconcile.trash_horizon(directories),
+            data_directory=data,
+        )
+        say(f"Backup {entry.id} ({entry.state}) restores to {time_text(result.restored_to)}.")
+        say(describe_horizon(result))
+        if dry_run:
+            return result
+
+        def keep_old() -> None:
+            if data.exists():
+                stamp = clock.now().strftime("%Y%m%dT%H%M%S")
+                result.old_data_directory = data.rename(f"{data}.before-restore-{stamp}")
+
+        with recovery.recovered(
+            destination, entry, lambda: None, to=to, into=data, make_way=keep_old
+        ) as connection:
+            say("The database is recovered. Comparing it with the drives and tiers.")
+            result.outcome = reconcile.reconcile(connection, directories)
+            detail = {"to": time_text(result.restored_to)}
+            connection.execute(_AUDIT, (ACTOR, entry.id, json.dumps(detail)))
+    return result
+
+
+def lock_stopped_home() -> Path:
+    """Keep the store from starting until this process ends. Returns its data directory."""
+    current = config()
+    if _host_version(current.home) > 1:
+        raise BackupError(
+            "This host belongs to a highly available cluster, whose database `backup restore`"
+            " cannot replace."
+        )
+    if "DATABASE_URL" in current.explicit and current.database.url:
+        raise BackupError(
+            "This host does not run the store's database. Restore on the host that does, or pass"
+            " --into DIRECTORY and start your own server there."
+        )
+    home = Home(current.home)
+    home.prepare()
+    home.lock()
+    if server := EmbeddedPostgres(home.database, home.sockets() / "postgresql").postmaster():
+        raise BackupError(f"PostgreSQL is still running (process {server.pid}). Stop it first.")
+    # A link to another disk stays, and the directory behind it is replaced.
+    data = home.database.resolve()
+    if data.is_mount():
+        raise BackupError(f"{data} is a mount point and cannot be renamed. Pass --into DIRECTORY.")
+    return data
+
+
+def describe_horizon(result: Restored) -> str:
+    """How far back the drives' trash lets a restore go."""
+    horizon = result.trash_reaches_back_to
+    if horizon is None:
+        return (
+            "The drives have purged nothing from their trash, so they have the data for any time."
+        )
+    text = f"The drives' trash reaches back to {time_text(horizon)}."
+    if result.restored_to < horizon:
+        text += " The target is earlier, so some objects may be unreadable."
+    return text
+
+
+def _host_version(home: Path) -> int:
+    try:
+        return int(json.loads((home / "keys" / "host.json").read_bytes()).get("version", 1))
+    except FileNotFoundError:
+        return 0

@@ -1,0 +1,270 @@
+"""`objstore backup`: create, list, verify and restore database backups."""
+
+from __future__ import annotations
+
+import json
+from argparse import ArgumentParser, ArgumentTypeError
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import asdict
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from django.core.management.base import CommandError
+from django.db import DatabaseError
+
+from core import clock
+from core.config import config
+from core.errors import BackupDamaged, BackupError, ConfigurationError
+from core.settings import values
+from core.wording import counted
+from objstore_backup import base_backup, catalog, maintenance, restore_test, status
+from objstore_backup.catalog import time_text
+from objstore_backup.destinations.base import Destination
+from objstore_backup.destinations.opening import find_backups, open_destination, uses_drives
+from objstore_backup.models import BackupState
+from objstore_backup.postgres import primary as primaries
+from objstore_django.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_site.backups import restore
+from objstore_site.local.complaint import Complaint
+from objstore_site.management.commands.rebuild import home_drives
+from storage_nodes.cluster.status_text import size_text
+from tenants import audit
+
+# As `cluster verify`: the command did its work, and found damage.
+DAMAGE_FOUND = 3
+
+
+class Command(NounCommand):
+    help = "Create, list, verify and restore backups of the database."
+    _verdict = ""
+
+    def verbs(self) -> None:
+        self.verb("create", self.create, "Back up the database now, and test the backup.")
+        _add_places(self.verb("list", self.list, "Show the backups and the times they cover."))
+        verify = self.verb("verify", self.verify, "Test a backup by restoring it to scratch space.")
+        verify.add_argument("id", nargs="?", help="default: the newest backup")
+        _add_places(verify)
+        parser = self.verb("restore", self.restore, "Restore the database of a stopped store.")
+        parser.add_argument(
+            "--to",
+            metavar="TIME",
+            type=parse_time,
+            help="such as 2026-03-01T14:30:00Z or '20m ago'; UTC unless it has an offset."
+            " Default: as late as possible",
+        )
+        parser.add_argument("--backup", metavar="ID", help="start from this backup")
+        parser.add_argument(
+            "--into",
+            metavar="DIRECTORY",
+            type=values.path,
+            help="create this data directory instead of replacing the embedded database",
+        )
+        parser.add_argument("--dry-run", action="store_true", help="only say what would be done")
+        _add_places(parser)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        try:
+            super().handle(*args, **options)
+        except (Complaint, OSError) as error:
+            raise CommandError(str(error)) from None
+        except KeyboardInterrupt:
+            raise CommandError("Interrupted.") from None
+        if self._verdict:
+            raise CommandError(self._verdict, returncode=DAMAGE_FOUND)
+
+    def create(self, options: Options) -> Answer:
+        if not config().database.url:
+            raise CommandError(f"No store is running in {config().home}. Start it first.")
+        entry = base_backup.create(_never_stop)
+        audit.record(ACTOR, "backup.create", entry.id)
+        if options["json"]:
+            return entry.to_dict()
+        size = size_text(entry.manifest.stored_bytes)
+        return f"Backup {entry.id} ({size}) is stored and has passed its restore test."
+
+    def list(self, options: Options) -> Answer:
+        current = _status(options)
+        with _destination(options, is_running=current is not None) as destination:
+            is_unused = current is not None and not BackupState.load().destination
+            found = catalog.Catalog((), [], {})
+            if uses_drives() or not is_unused:
+                found = catalog.read(destination)
+            else:
+                with suppress(BackupError):  # its folder is created with the first backup
+                    found = catalog.read(destination)
+        problems = [f"{place}: {why}" for place, why in destination.unreachable.items()]
+        problems += found.damaged.values()
+        if options["json"]:
+            return {
+                "destination": destination.description,
+                "status": current and asdict(current),
+                "backups": [entry.to_dict() for entry in found.entries],
+                "problems": problems,
+            }
+        lines = [f"Destination: {destination.description}"]
+        if current is not None:
+            lines += [current.message, *current.errors]
+            if current.wal_unavailable:
+                lines.append(f"No WAL is archived between backups. {current.wal_unavailable}")
+        rows = [
+            {
+                "id": entry.id,
+                "state": entry.state,
+                "restorable_from": time_text(entry.manifest.finished),
+                "until": entry.until and time_text(entry.until),
+                "size": size_text(entry.manifest.stored_bytes),
+            }
+            for entry in found.entries
+        ]
+        return "\n".join([*lines, *problems, "", table(rows) if rows else "There are no backups."])
+
+    def verify(self, options: Options) -> Answer:
+        is_running = _status(options) is not None
+        with _destination(options, is_running=is_running) as destination:
+            if not is_running:
+                return self._verify(destination, options)
+            with (
+                primaries.connect() as primary,
+                primary.lock(maintenance.LOCK, _never_stop, base_backup.LOCK_WAIT_S) as is_held,
+            ):
+                if not is_held:
+                    raise CommandError("Another backup is in progress.")
+                answer = self._verify(destination, options)
+                maintenance.run(primary, destination, _never_stop)
+                return answer
+
+    def _verify(self, destination: Destination, options: Options) -> Answer:
+        found = catalog.read(destination)
+        if not found.entries:
+            raise CommandError("There are no backups.")
+        entry = found.get(options["id"]) if options["id"] else found.entries[-1]
+        try:
+            versions = restore_test.run(destination, entry.id, _never_stop, replay_all=True)
+        except BackupDamaged as error:
+            self._verdict = f"Backup {entry.id} failed its restore test."
+            failed = {"id": entry.id, "passed": False, "error": error.message}
+            return failed if options["json"] else error.message
+        if options["json"]:
+            return {"id": entry.id, "passed": True, "versions": versions}
+        return f"Backup {entry.id} passed its restore test, with {counted(versions, 'version')}."
+
+    def restore(self, options: Options) -> Answer:
+        data = options["into"] or restore.lock_stopped_home()
+        if options["into"] and (data.exists() or not data.parent.is_dir()):
+            raise CommandError("--into needs a new directory whose parent exists.")
+        directories, refused = restore.open_drives(_paths(options), options["node"])
+        result = restore.restore_into(
+            data,
+            directories,
+            to=options["to"],
+            backup_id=options["backup"],
+            dry_run=options["dry_run"],
+            say=(lambda text: None) if options["json"] else self.stdout.write,
+        )
+        result.drives_refused = refused
+        outcome = result.outcome
+        if outcome and outcome.collection_paused:
+            self._verdict = "The database is restored, but not all of its objects were found."
+        if options["json"]:
+            document = asdict(result)
+            return {**(document.pop("outcome") or {}), **document, "dry_run": options["dry_run"]}
+        return _describe(result)
+
+
+def parse_time(text: str) -> datetime:
+    """An ISO 8601 time, in UTC unless it has an offset, or a duration followed by `ago`."""
+    words = text.strip().upper()
+    try:
+        if words.endswith("AGO"):
+            age_s = values.number(values.without_time_units(words[:-3].strip().lower()))
+            return clock.now() - timedelta(seconds=age_s)
+        found = datetime.fromisoformat(words.removesuffix("UTC").strip())
+        return found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
+        raise ArgumentTypeError(
+            f"expected a time such as 2026-03-01T14:30:00Z or '20m ago', not {text!r}"
+        ) from None
+
+
+def _add_places(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--drive",
+        metavar="PATH",
+        action="append",
+        type=values.path,
+        help="a drive's directory; may be repeated. Default: all drives of this home",
+    )
+    parser.add_argument(
+        "--node",
+        metavar="URL",
+        action="append",
+        default=[],
+        help="another host that runs `objstore rebuild --serve`; may be repeated",
+    )
+
+
+def _never_stop() -> None:
+    """A command has no lease to lose."""
+
+
+def _status(options: Options) -> status.Status | None:
+    """None if there is no database to ask, or the drives were named."""
+    if not config().database.url or options["drive"] or options["node"]:
+        return None
+    try:
+        return status.current()
+    except DatabaseError:
+        return None
+
+
+def _paths(options: Options) -> list[Path]:
+    try:
+        return options["drive"] or home_drives(config().home)
+    except ConfigurationError:
+        if options["node"] or not uses_drives():
+            return []
+        raise
+
+
+@contextmanager
+def _destination(options: Options, *, is_running: bool) -> Iterator[Destination]:
+    opened = open_destination() if is_running else find_backups(_paths(options), options["node"])
+    with opened as destination:
+        yield destination
+
+
+def _describe(result: restore.Restored) -> str:
+    lines = [f"Not a usable drive: {path}: {why}" for path, why in result.drives_refused.items()]
+    outcome = result.outcome
+    if outcome is None:
+        return "\n".join([*lines, "Nothing was changed."])
+    lines.append(f"Restored {result.data_directory} to {time_text(result.restored_to)}.")
+    if result.old_data_directory:
+        lines.append(f"The previous database is kept in {result.old_data_directory}.")
+    lines.append(
+        f"Shards: {outcome.shards_from_trash} taken back from the trash,"
+        f" {outcome.shards_to_repair} missing (repair is queued)."
+    )
+    lines += [f"Missing drive {drive}" for drive in outcome.drives_missing] + outcome.notes
+    lines += [
+        f"Tier {name} was not checked. {why}" for name, why in outcome.tiers_unreachable.items()
+    ]
+    if outcome.broken_uploads:
+        lines.append(f"Parts of {counted(outcome.broken_uploads, 'unfinished upload')} are lost.")
+    if outcome.unreadable_count:
+        lines.append(f"Unreadable: {counted(outcome.unreadable_count, 'version')}.")
+        for one in outcome.unreadable:
+            name = json.dumps(f"{one['bucket']}/{one['key']}", ensure_ascii=False)
+            lines.append(f"  {name} (version {one['version_id']})")
+        if more := outcome.unreadable_count - len(outcome.unreadable):
+            lines.append(f"  and {more} more")
+    if outcome.collection_paused:
+        lines.append(
+            "The jobs collect and collect_remote are paused. Restore to a later time or rebuild;"
+            " or accept this, and run `objstore jobs resume --family TYPE` for both."
+        )
+    else:
+        lines.append("The data of every object was found.")
+    return "\n".join([*lines, "Start the store, then run `objstore cluster verify`."])

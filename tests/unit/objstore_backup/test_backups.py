@@ -1,0 +1,237 @@
+"""Backups of a real PostgreSQL into a directory: gaps, failovers, limits and the schedule."""
+
+import shutil
+import tempfile
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import psycopg
+import pytest
+from django.db import connection
+
+from core.config import config, override
+from core.errors import BackupDamaged, BackupError, BackupUnavailable
+from core.observability import metrics
+from objstore_backup import archiver, base_backup, catalog, restore_test, schedule, status
+from objstore_backup.destinations.opening import open_destination
+from objstore_backup.models import Backup, BackupState
+from objstore_backup.postgres import recovery
+from objstore_django import statements
+from objstore_site.backups import findings
+from objstore_site.local.postgres import EmbeddedPostgres
+from storage_nodes.node import keyfile
+from tenants.keyring import keyring
+from tests.support import session
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def go_on():
+    pass
+
+
+@contextmanager
+def connected(server, user="objstore"):
+    """Django and the configuration use this server in the block."""
+    before = connection.settings_dict
+    connection.close()
+    options = {**before["OPTIONS"], "host": str(server.sockets)}
+    place = {"NAME": "objstore", "HOST": str(server.sockets), "OPTIONS": options}
+    connection.settings_dict = {**before, **place}
+    try:
+        with override(database={"url": server.url().replace("objstore@", f"{user}@")}):
+            yield
+    finally:
+        connection.close()
+        connection.settings_dict = before
+
+
+@pytest.fixture
+def place():
+    with tempfile.TemporaryDirectory(prefix="pg-", dir="/tmp") as directory:
+        Path(directory).chmod(0o711)
+        (Path(directory) / "backups").mkdir()
+        yield Path(directory)
+
+
+@pytest.fixture
+def server(place, django_db_blocker):
+    made = EmbeddedPostgres(
+        place / "data",
+        place / "sock",
+        log=place / "log",
+        settings={"shared_buffers": "16MB", "fsync": "off"},
+    )
+    session.current().copy_migrated_server(made.data)
+    keyfile.load_or_create(place / "node.key")
+    made.start()
+    try:
+        with (
+            django_db_blocker.unblock(),
+            override(
+                backup={"destination": str(place / "backups"), "scratch_dir": place},
+                nodes={"key_file": place / "node.key", "reserve_bytes": 0, "reserve_fraction": 0},
+            ),
+            connected(made),
+        ):
+            keyring().prepare()
+            statements.changed("CREATE TABLE note (text text)")
+            yield made
+    finally:
+        made.stop()
+
+
+def note(text):
+    statements.changed("INSERT INTO note VALUES (%s)", text)
+    return statements.one("SELECT clock_timestamp()")
+
+
+def entries():
+    with open_destination() as destination:
+        return catalog.read(destination).entries
+
+
+def notes_at(to, into=None):
+    with open_destination() as destination:
+        entry = catalog.read(destination).choose(to)
+        with recovery.recovered(destination, entry, go_on, to=to, into=into) as restored:
+            return [text for (text,) in restored.execute("SELECT text FROM note")]
+
+
+def slots():
+    return statements.one("SELECT count(*) FROM pg_replication_slots")
+
+
+def restart(server, **settings):
+    connection.close()
+    server.stop()
+    server.settings |= settings
+    server.start()
+
+
+def test_a_restore_follows_a_failover_and_starts_without_patronis_settings(server, place):
+    (server.data / "postgresql.base.conf").write_text("work_mem = 5MB\n")
+    (server.data / "patroni.dynamic.json").write_text("{}")
+    with (server.data / "postgresql.conf").open("a") as file:
+        file.write("ssl = on\nssl_cert_file = '/nowhere'\nhba_file = '/nowhere'\n")
+    with (server.data / "postgresql.auto.conf").open("a") as file:
+        file.write("synchronous_standby_names = 'nobody'\n")
+    base_backup.create(go_on)
+    note("before")
+    archiver.archive_new_wal(go_on)
+    note("not yet archived")
+    # A standby that is promoted has the same slot, and begins a new timeline.
+    connection.close()
+    server.stop()
+    (server.data / "standby.signal").touch()
+    hba = str(server.data / "pg_hba.conf")
+    restart(server, ssl="off", hba_file=hba, synchronous_standby_names="")
+    with psycopg.connect(server.url()) as standby:
+        assert standby.execute("SELECT pg_promote()").fetchone() == (True,)
+    target = note("after")
+    statements.one("SELECT pg_switch_wal()")
+    note("last")
+    archiver.archive_new_wal(go_on)
+
+    assert [span.timeline for span in entries()[0].spans] == [1, 2]
+    assert Backup.objects.get().restorable_until == entries()[0].until
+    assert notes_at(target, place / "restored") == ["before", "not yet archived", "after"]
+    restored = EmbeddedPostgres(place / "restored", place / "sock-2", log=place / "log")
+    restored.start()
+    try:
+        with psycopg.connect(restored.url()) as database:
+            assert database.execute("SHOW synchronous_standby_names").fetchone() == ("",)
+    finally:
+        restored.stop()
+    assert not list(place.glob("backup-scratch-*"))
+
+
+def test_an_absent_destination_loses_no_wal_and_a_lost_slot_is_reported_as_a_gap(server, place):
+    first = base_backup.create(go_on)
+    (place / "backups").rename(place / "unmounted")
+    (place / "backups").mkdir()
+    while_absent = note("while absent")
+    with pytest.raises(BackupError, match="Is it mounted"):
+        archiver.archive_new_wal(go_on)
+    assert "Is it mounted" in next(findings.check(config())).problem
+    assert not list((place / "backups").iterdir())
+    (place / "unmounted").rename(place / "backups")
+    archiver.archive_new_wal(go_on)
+    assert entries()[0].until > while_absent
+    assert not list(findings.check(config()))
+
+    statements.one("SELECT pg_drop_replication_slot('objstore_backup')")
+    in_the_gap = note("in the gap")
+    archiver.archive_new_wal(go_on)
+
+    assert "gap" in status.current().errors[0]
+    assert schedule.is_due(BackupState.load(), in_the_gap + timedelta(minutes=6))
+    second = base_backup.create(go_on)
+    assert first.manifest.chain != second.manifest.chain
+    assert not schedule.is_due(BackupState.load(), in_the_gap + timedelta(hours=23))
+    assert schedule.is_due(BackupState.load(), in_the_gap + timedelta(hours=25))
+    with pytest.raises(BackupError, match="No backup reaches"):
+        notes_at(in_the_gap)
+
+    with override(backup={"enabled": False}):
+        archiver.archive_new_wal(go_on)
+    assert slots() == 0
+
+
+def test_a_full_disk_releases_the_wal_and_takes_no_backup(server, place):
+    base_backup.create(go_on)
+    (place / "postgresql").symlink_to(server.data)
+    full = {"reserve_bytes": shutil.disk_usage(place).total}
+
+    with override(replace(config(), home=place), nodes=full):
+        with pytest.raises(BackupError, match="not enough space"):
+            archiver.archive_new_wal(go_on)
+        assert slots() == 0
+        with pytest.raises(BackupError, match="not enough space"):
+            base_backup.create(go_on)
+        with open_destination() as destination, pytest.raises(BackupError, match="enough space"):
+            restore_test.run(destination, entries()[0].id, go_on, replay_all=False)
+
+    assert [entry.state for entry in entries()] == ["verified"]
+
+
+def test_a_server_without_a_wal_limit_gets_no_slot_and_damage_fails_the_test(server, place):
+    restart(server, max_slot_wal_keep_size="-1")
+    note("kept")
+
+    entry = base_backup.create(go_on)
+
+    assert (slots(), entry.state, entry.until) == (0, "verified", entry.manifest.finished)
+    assert "unlimited" in status.current().wal_unavailable
+    assert status.current().wal_lag_s is None
+    (part,) = place.glob("backups/*/base-*-000001.bak")
+    part.write_bytes(part.read_bytes()[:-1])
+    with open_destination() as destination, pytest.raises(BackupDamaged, match=part.name):
+        restore_test.run(destination, entry.id, go_on, replay_all=True)
+    assert entries()[0].state == "failed"
+
+
+def test_a_new_store_waits_and_only_a_possible_backup_becomes_overdue(server):
+    statements.one("SELECT pg_create_physical_replication_slot('objstore_backup', true)")
+    schedule.tick(go_on)
+    archiver.archive_new_wal(go_on)
+    assert (status.current().state, slots(), BackupState.load().attempted) == ("pending", 0, None)
+
+    BackupState.change(created=note("") - timedelta(days=1))
+    status.measure()
+    assert metrics.backup_overdue.values == {(): 1}
+    assert [finding.level for finding in findings.check(config())] == ["error"]
+
+    statements.changed("CREATE ROLE plain LOGIN")
+    with connected(server, "plain"), pytest.raises(BackupUnavailable, match="REPLICATION"):
+        base_backup.create(go_on)
+    BackupState.change(attempted=None)
+    statements.changed("CREATE DATABASE other")
+    schedule.tick(go_on)
+
+    status.measure()
+    assert metrics.backup_overdue.values == {(): 0}
+    assert (status.current().state, slots()) == ("unavailable", 0)
+    assert "other databases: other" in status.current().message

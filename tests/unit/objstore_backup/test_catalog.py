@@ -1,0 +1,185 @@
+"""The file format, restorable ranges and retention, without a database."""
+
+import os
+import shutil
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import msgspec
+import pytest
+
+from core.config import config, override
+from core.crypto import key_file
+from core.errors import BackupDamaged, BackupError
+from objstore_backup import catalog, envelope, names, retention, timelines
+from objstore_backup.destinations.base import Destination
+from objstore_backup.names import WalRange
+from tests.support.repository import REPOSITORY
+
+GOLDEN = REPOSITORY / "tests" / "golden" / "backup-1"
+START = datetime(2026, 3, 1, tzinfo=UTC)
+CHAIN = "20260301t000000z000001"
+
+
+def at(hours):
+    return START + timedelta(hours=hours)
+
+
+class Memory(Destination):
+    description = "memory"
+
+    def __init__(self):
+        super().__init__()
+        self.files = {}
+
+    def names(self):
+        return set(self.files)
+
+    def put(self, name, file):
+        self.files[name] = file
+
+    def get(self, name):
+        return self.files[name]
+
+    def delete(self, name):
+        del self.files[name]
+
+    def backup(self, hour, *, passed=True, timeline=1):
+        """WAL grows by 100 bytes an hour, and a backup needs 50 of them."""
+        backup_id = names.id_prefix(at(hour)) + "abcdef"
+        manifest = catalog.Manifest(
+            id=backup_id,
+            started=at(hour),
+            finished=at(hour + 0.5),
+            parts=1,
+            size_bytes=4,
+            stored_bytes=self.write(names.part(backup_id, 0), b"data"),
+            postgresql=16,
+            user="objstore",
+            database="objstore",
+            chain=CHAIN,
+            timeline=timeline,
+            start_lsn=hour * 100,
+            end_lsn=hour * 100 + 50,
+            segment_bytes=16 << 20,
+        )
+        self.write(names.info(backup_id), msgspec.json.encode(manifest))
+        if passed is not None:
+            self.write(names.test_result(backup_id, at(hour + 0.6), passed=passed), b"")
+        return backup_id
+
+    def wal(self, *hours, timeline=1):
+        for hour in hours:
+            one = WalRange(CHAIN, timeline, hour * 100, hour * 100 + 100, at(hour + 1), True)
+            self.write(one.name, bytes(100))
+
+    def expire(self, now, **settings):
+        wanted = replace(config().backup, **settings)
+        for name in retention.expired(catalog.read(self), wanted, now, CHAIN):
+            self.delete(name)
+        return [entry.id for entry in catalog.read(self).entries]
+
+
+@pytest.fixture
+def kept(tmp_path):
+    key_file(tmp_path / "master.key")
+    with override(crypto={"master_key_file": tmp_path / "master.key"}):
+        yield Memory()
+
+
+def test_the_golden_files_still_open(tmp_path):
+    shutil.copy(GOLDEN / "master.key", tmp_path)
+    golden = Memory()
+    golden.files = {path.name: path.read_bytes() for path in GOLDEN.glob("*.bak")}
+
+    with override(crypto={"master_key_file": tmp_path / "master.key"}):
+        (entry,) = catalog.read(golden).entries
+        assert golden.read(names.part(entry.id, 0)) == b"data"
+        assert [golden.read(one.name) for one, _ in entry.wal] == [bytes(100)] * 2
+
+    assert (entry.state, entry.manifest.finished, entry.until) == ("verified", at(0.5), at(2))
+    assert [(span.timeline, span.begin) for span in entry.spans] == [(1, 0), (2, 100)]
+
+
+def test_a_file_is_encrypted_and_opens_only_whole_and_under_its_name(kept):
+    secret = os.urandom(1000)
+    file = envelope.seal("a.bak", secret)
+
+    assert secret[:20] not in file
+    assert envelope.unseal("a.bak", file) == secret
+    for name, damaged in (("b.bak", file), ("a.bak", file[:-1]), ("a.bak", b"")):
+        with pytest.raises(BackupDamaged, match="checksum"):
+            envelope.unseal(name, damaged)
+    for name, body in (("b.bak", file[:-32]), ("a.bak", file[:-33])):
+        with pytest.raises(BackupDamaged, match="authentication"):
+            envelope.unseal(name, body + envelope._checksum(name, body))
+
+
+def test_a_wrong_or_missing_master_key_is_not_taken_for_damage(kept, tmp_path):
+    kept.backup(0)
+    other = tmp_path / "other.key"
+
+    with override(crypto={"master_key_file": other}):
+        with pytest.raises(BackupError, match="is missing"):
+            catalog.read(kept)
+        assert not other.exists()
+        key_file(other)
+        with pytest.raises(BackupError, match="another master key"):
+            catalog.read(kept)
+
+
+def test_a_gap_in_the_wal_ends_the_range_of_the_backup_before_it(kept):
+    first, second = kept.backup(0), kept.backup(4)
+    kept.wal(0, 1, 3, 4, 5)
+    found = catalog.read(kept)
+
+    assert [entry.until for entry in found.entries] == [at(2), at(6)]
+    assert (found.choose(at(1)).id, found.choose().id) == (first, second)
+    for time in (at(0), at(3), at(7)):
+        with pytest.raises(BackupError, match="They cover 2026-03-01T00:30"):
+            found.choose(time)
+
+
+def test_wal_and_backups_that_a_failover_cut_off_do_not_count(kept):
+    kept.backup(0)
+    kept.backup(2)
+    kept.wal(0, 1, 2)
+    kept.write(names.history(CHAIN, 2), b"1\t0/96\tno recovery target specified\n")
+    survivor, abandoned = catalog.read(kept).entries
+    assert survivor.until == at(1)
+
+    kept.write(WalRange(CHAIN, 2, 150, 900, at(9), True).name, bytes(750))
+
+    survivor, abandoned = catalog.read(kept).entries
+    assert (survivor.until, abandoned.until) == (at(9), at(3))
+    assert timelines.format_history(survivor.spans) == b"1\t0/96\t\n"
+
+
+def test_a_failed_or_incomplete_backup_is_not_chosen(kept):
+    good, failed, incomplete = kept.backup(0), kept.backup(1, passed=False), kept.backup(2)
+    kept.wal(0, 1, 2)
+    kept.delete(names.part(incomplete, 0))
+    found = catalog.read(kept)
+
+    assert [entry.state for entry in found.entries] == ["verified", "failed", "incomplete"]
+    assert (found.choose().id, found.choose(backup_id=failed).id) == (good, failed)
+
+
+def test_retention_keeps_what_restores_to_any_time_in_the_window(kept):
+    ids = [kept.backup(hour) for hour in (0, 2, 4, 6)]
+    kept.wal(*range(8))
+
+    assert kept.expire(at(8), keep_s=4 * 3600) == ids[1:]
+    assert catalog.read(kept).choose(at(4)).until == at(8)
+    assert min(one.start for one in map(WalRange.parse, kept.files) if one) == 100
+    assert kept.expire(at(8), keep_at_most=1) == ids[3:]
+    assert not [name for name in kept.files if ids[0] in name]
+
+
+def test_nothing_expires_before_its_replacement_has_passed(kept):
+    good = kept.backup(0)
+    bad = [kept.backup(hour, passed=passed) for hour, passed in ((1, None), (2, False), (3, None))]
+    kept.wal(*range(4))
+
+    assert kept.expire(at(1000), keep_s=0, keep_at_most=1) == [good, *bad[1:]]
+    assert catalog.read(kept).choose().to_dict()["restorable_until"] == at(4)

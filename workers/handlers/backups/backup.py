@@ -1,0 +1,20 @@
+"""Takes a base backup of the database when one is due, and keeps the destination in order."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from jobs.catalogue import BACKUP
+from jobs.step import Step
+from objstore_backup import schedule
+from workers.helpers.backups import run_round
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+
+@handles(BACKUP)
+def backup(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """A base backup is one step: it cannot be resumed."""
+    run_round(schedule.tick, context)
+    yield Step(done=1)

@@ -1,0 +1,20 @@
+"""Archives the WAL that the database has written since the last round."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from jobs.catalogue import BACKUP_WAL
+from jobs.step import Step
+from objstore_backup import archiver
+from workers.helpers.backups import run_round
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+
+@handles(BACKUP_WAL)
+def backup_wal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """The position is kept in `BackupState`, so a round may stop anywhere."""
+    run_round(archiver.archive_new_wal, context)
+    yield Step(done=1)

@@ -1,0 +1,32 @@
+"""Running one round of a backup job."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+
+from core.errors import BackupError
+from jobs.step import NotYet
+from objstore_backup.destinations.base import Check
+from workers.runtime import stopping
+from workers.runtime.context import Context
+
+log = logging.getLogger(__name__)
+
+
+def run_round(work: Callable[[Check], None], context: Context) -> None:
+    """Run `work` until it ends, the lease is lost or the worker stops.
+
+    An expected failure does not fail the job, because a failed job would hold up the schedule. It
+    is recorded in the backup's status, and the next round tries again.
+    """
+
+    def check() -> None:
+        context.check()
+        if stopping.is_requested():
+            raise NotYet("the worker is stopping", after_s=5.0)
+
+    try:
+        work(check)
+    except (BackupError, OSError) as error:
+        log.error("Database backup failed", extra={"why": str(error)})
