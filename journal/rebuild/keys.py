@@ -6,7 +6,10 @@ A home without a node key would make one for a new cluster, and refuse all its d
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 from uuid import UUID
+
+import psycopg
 
 from core.errors import ConfigurationError
 from storage_nodes.node import keyfile
@@ -24,3 +27,17 @@ def keep_cluster(key_file: Path, cluster: str) -> str:
         return ""
     keyfile.create(key_file, UUID(cluster))
     return f"Created a new node key at {key_file}. Copy it to every host with drives."
+
+
+def adopt_key(connection: psycopg.Connection[tuple[Any, ...]], key_file: Path) -> str:
+    """Let nodes register with this home's key if the journal names another; a note if it does."""
+    key = keyfile.load(key_file)
+    rows = connection.execute("SELECT key_fingerprint FROM node WHERE key_fingerprint <> ''")
+    known = {fingerprint for (fingerprint,) in rows}
+    if not known or not known.isdisjoint(key.fingerprints):
+        return ""
+    connection.execute("UPDATE node SET key_fingerprint = %s", [key.fingerprint])
+    return (
+        f"{key_file} is not the node key that the cluster last used. Copy it to every host, then"
+        " run `objstore keys rotate node` if it is an old one."
+    )

@@ -20,7 +20,7 @@ from core.db import conninfo
 from core.errors import ConfigurationError, StoreError
 from core.wording import counted
 from journal.rebuild import directories, history, pauses, tables
-from journal.rebuild.keys import keep_cluster
+from journal.rebuild.keys import adopt_key, keep_cluster
 from journal.rebuild.remote import RemoteHost
 from journal.rebuild.report import Report
 from journal.rebuild.shards import Reconciler
@@ -81,6 +81,8 @@ def rebuild(
         _fill(connection, told, found, report)
         for finish in finishers:
             finish(connection, told, report)
+        if (adopted := adopt_key(connection, config().nodes.key_file)) and not made:
+            report.notes.append(adopted)
         if without_keys:
             connection.execute("DELETE FROM access_key")
         report.secrets = _secrets(connection)

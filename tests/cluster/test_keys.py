@@ -68,31 +68,45 @@ def answer_to(node, secret, authority):
     return requests.get(url, headers=headers, verify=str(authority), timeout=60).status_code
 
 
-@pytest.mark.parametrize("use_tls", [False, pytest.param(True, marks=pytest.mark.extended)])
-def test_rotate_on_two_hosts_then_recover_from_an_export(tmp_path, use_tls):
+@contextmanager
+def two_hosts(tmp_path, *flags):
     address = f"127.78.{secrets.randbelow(250)}.{1 + secrets.randbelow(250)}"
     second, drive = LocalStore(tmp_path / "second", SETTINGS), tmp_path / "drive"
     drive.mkdir()
-    with stopped_store() as first, stopped_store() as restored:
-        first.manage("cluster", "init", "--address", address, "--zone", "a", *["--tls"] * use_tls)
+    with stopped_store() as first:
+        first.manage("cluster", "init", "--address", address, "--zone", "a", "--no-ha", *flags)
         first.skip_migrations()
         first.start()
         second.manage("cluster", "join", first.manage("cluster", "token"), "--zone", "b", drive)
         try:
             second.start()
-            login = first.access.access_key, first.access.secret_key
-            rotate_under_load(first, second, login, tmp_path)
-            if use_tls:
-                renew_authority(first, second)
-            (tmp_path / "pass").write_text("correct horse battery\n")
-            export = (tmp_path / "export", "--passphrase-file", tmp_path / "pass")
-            first.manage("jobs", "run", "journal", "--wait")
+            yield first, second, (first.access.access_key, first.access.secret_key)
         finally:
             second.stop()
+
+
+@pytest.mark.timeout(600)
+def test_two_hosts_rotate_both_keys_without_a_failed_request(tmp_path):
+    with two_hosts(tmp_path) as (first, second, login):
+        rotate_under_load(first, second, login, tmp_path)
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(900)
+def test_rotate_over_tls_then_recover_from_an_export(tmp_path):
+    (tmp_path / "pass").write_text("correct horse battery\n")
+    export = (tmp_path / "export", "--passphrase-file", tmp_path / "pass")
+    with two_hosts(tmp_path, "--tls") as (first, second, login):
+        rotate_under_load(first, second, login, tmp_path)
+        renew_authority(first, second)
+        first.manage("jobs", "run", "journal", "--wait")
+        second.stop()
         first.stop()
         first.manage("keys", "export", *export)
+        shutil.move(first.home / "drives", tmp_path)
 
-        drives = [*Path(shutil.move(first.home / "drives", tmp_path)).glob("*/*"), drive]
+    drives = [*tmp_path.glob("drives/*/*"), tmp_path / "drive"]
+    with stopped_store() as restored:
         restored.manage("keys", "import", *export)
         restored.skip_migrations()
         report = restored.manage_json("rebuild", *(f"--drive={path}" for path in drives))

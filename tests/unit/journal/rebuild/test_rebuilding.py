@@ -230,6 +230,18 @@ def test_the_node_key_is_made_for_the_drives_cluster_when_it_is_lost(source: Sou
     assert any("new node key" in note for note in report.notes)
 
 
+def test_nodes_can_register_with_a_node_key_that_the_journal_does_not_name(source: Source) -> None:
+    with psycopg.connect(source.url) as database:
+        database.execute("UPDATE node SET key_fingerprint = 'lost', address = address || '0'")
+    source.story(8, "Enabled", steps=1)
+    source.rebuild()
+
+    key = keyfile.load(configuration.config().nodes.key_file)
+    with psycopg.connect(source.target) as database:
+        found = database.execute("SELECT DISTINCT key_fingerprint FROM node").fetchall()
+    assert found == [(key.fingerprint,)]
+
+
 def test_a_rebuilt_database_goes_on(source: Source) -> None:
     """Sequences are above everything that was; its own journal begins with a snapshot."""
     source.story(8, "Enabled", steps=15)
