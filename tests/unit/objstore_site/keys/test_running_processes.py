@@ -53,7 +53,7 @@ async def test_an_open_channel_stops_accepting_the_old_node_key():
         client = HttpNode(node.address, secret=bytes(node.key.secret), timeout_s=60)
         pool = client.channels("read", node.drives[0])
         ticket = pool.ticket(ShardName.parse(f"{uuid4().hex}.1.0")).current()
-        while (channel := pool.pick()) is None:
+        while (channel := pool.pick()) is None:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 
         async def refusal():
@@ -66,7 +66,7 @@ async def test_an_open_channel_stops_accepting_the_old_node_key():
             assert isinstance(await refusal(), ShardMissing)
             path = node.home / "keys" / "node.key"
             key_files.install(Kind.NODE, path, key_files.read(Kind.NODE, path).staged().finished(0))
-            while isinstance(error := await refusal(), ShardMissing):
+            while isinstance(error := await refusal(), ShardMissing):  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
             assert "not signed with this cluster's key" in error.message
         finally:
