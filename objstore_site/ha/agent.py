@@ -28,6 +28,7 @@ from objstore_site.ha.reports import Report, View, view_file
 from objstore_site.ha.roster import Host, Profile, Roster
 from objstore_site.ha.site import Site, replace_quickly
 from objstore_site.hosts import membership
+from storage_nodes.node import keyfile, tls
 
 log = logging.getLogger(__name__)
 
@@ -263,11 +264,14 @@ class Agent:
         """Without high availability, Redis has a certificate that derives from the node key."""
         if not self.site.uses_tls:
             return None
-        return _trusting(membership.read(self.site.config.home) or self.site.membership)
+        host = membership.read(self.site.config.home) or self.site.membership
+        return _trusting(host, keyfile.load(self.site.config.nodes.key_file).secret)
 
 
 @lru_cache(maxsize=2)
-def _trusting(host: membership.Membership) -> ssl.SSLContext:
+def _trusting(host: membership.Membership, node_key: bytes) -> ssl.SSLContext:
     context = certificates.client_context(host)
-    context.load_verify_locations(cadata=host.authority)
+    # The recorded authority may be that of a node key which a rotation has retired.
+    authority = tls.authority_pem(bytes(node_key)) if host.is_ha else host.authority
+    context.load_verify_locations(cadata=authority)
     return context

@@ -1,7 +1,7 @@
 """The authority in `keys/host.json`, by which hosts verify an embedded Redis that uses TLS.
 
-A rotation of the node key cannot replace it: Redis keeps its certificate, and each process its
-Redis URL, until a restart.
+A rotation of the node key cannot replace it, because Redis keeps its certificate until a restart.
+With high availability, Redis's certificate does not depend on the node key.
 """
 
 from __future__ import annotations
@@ -21,17 +21,12 @@ from objstore_site.keys.nodes import own_file
 from objstore_site.running import read_servers
 from storage_nodes.node import tls
 
-REMEDY = (
-    "Restart the host that runs Redis. Then run `objstore keys renew-authority` on each host, and"
-    " restart it."
-)
+REMEDY = "Restart the first host, then run `objstore keys renew-authority` on each host."
 
 
 def is_outdated(config: Config) -> bool:
     """Whether this host accepts a Redis certificate that a retired node key has signed."""
-    running = read_servers(config.home)
-    urls = [config.redis.url, running.redis_url if running else ""]
-    return any(_is_retired(_authority_in(url)) for url in urls)
+    return _records_retired(membership.read(config.home)) or _needs_restart(config)
 
 
 def renew(config: Config) -> str:
@@ -39,13 +34,12 @@ def renew(config: Config) -> str:
     host, keys = membership.read(config.home), own_file(Kind.NODE)
     if keys.phase is not Phase.FINISHED:
         raise ConfigurationError("Finish `objstore keys rotate node` first.")
-    old = _authority_in(config.redis.url)
-    if host is None or old != host.authority or not _is_retired(old):
-        if is_outdated(config):
+    if host is None or not _records_retired(host):
+        if _needs_restart(config):
             return "The authority is already recorded. Restart this host."
         return "This host does not trust a retired node key. Nothing was changed."
-    new = tls.authority_pem(keys.current)
-    address = RedisAddress.parse(config.redis.url)
+    old, new = host.authority, tls.authority_pem(keys.current)
+    address = RedisAddress.parse(host.shared_redis_url)
     try:
         with replace(address, tls={**address.tls, "ssl_ca_data": new}).client(timeout_s=10) as one:
             one.ping()
@@ -56,7 +50,19 @@ def renew(config: Config) -> str:
         ) from None
     redis_url = host.redis_url.replace(quote(old, safe=""), quote(new, safe=""))
     membership.write(config.home, replace(host, authority=new, redis_url=redis_url))
-    return "Recorded the new authority. Restart this host."
+    return "Recorded the new authority." + (" Restart this host." if _needs_restart(config) else "")
+
+
+def _records_retired(host: membership.Membership | None) -> bool:
+    if host is None or host.is_ha:
+        return False
+    return _authority_in(host.shared_redis_url) == host.authority and _is_retired(host.authority)
+
+
+def _needs_restart(config: Config) -> bool:
+    """Processes that reach Redis without the host's relay have the authority in their URL."""
+    running = read_servers(config.home)
+    return running is not None and _is_retired(_authority_in(running.redis_url))
 
 
 def _authority_in(redis_url: str) -> str:

@@ -160,9 +160,8 @@ def renew_authority(first, second):
     for host in (second, first):
         assert "retired node key" in host.manage("keys", "status")
         assert "Recorded" in host.manage("keys", "renew-authority")
-        host.stop()
-        host.start()
         assert "retired node key" not in host.manage("keys", "status")
+        assert host.manage_json("doctor")["redis"] == []
 
 
 @contextmanager
