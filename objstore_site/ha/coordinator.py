@@ -56,10 +56,10 @@ class Coordinator:
             return roster
         if recruit := selection.recruit(roster, now.reports):
             return roster.with_host(recruit.name, role=Role.STANDBY)
-        members = await self._etcd.members()
-        roster = await self._align(now, members)
+        roster = await self._align(now, await self._etcd.members())
         if roster != now.roster:
             return roster
+        members = await self._etcd.members()
         if len(roster.members) >= MEMBERS:
             return await self._grow(now, members)
         return await self._shrink(now, members) if now.knows_who_is_up else roster

@@ -146,7 +146,9 @@ def test_a_host_in_a_third_zone_takes_a_seat_and_hosts_are_removed(cluster):
     def members():
         return {host.name for host in third.view.roster.members}
 
-    wait_for(lambda: members() == {first.name, third.name, fourth.name}, "three zones", within_s=240)
+    wait_for(
+        lambda: members() == {first.name, third.name, fourth.name}, "three zones", within_s=240
+    )
     assert cluster.settled() is first
 
     third.command("cluster", "remove-host", first.name, within_s=400).check_returncode()

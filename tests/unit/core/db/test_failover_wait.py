@@ -1,0 +1,43 @@
+"""Connections wait for the database that the hosts file will name, but not for ever."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
+from core.config import config
+from core.db import failover
+from core.db.pools import MISC, Lanes
+from core.errors import DatabaseUnavailable
+
+
+@pytest.fixture
+def hosts_file(tmp_path):
+    (tmp_path / "hosts").write_text(make_conninfo(host=str(tmp_path)))
+    return tmp_path / "hosts"
+
+
+async def test_a_statement_waits_for_the_next_primary(database, hosts_file):
+    settings = replace(config().database, url=database, hosts_file=hosts_file, failover_wait_s=600)
+    lanes = Lanes(settings)
+    asking = asyncio.create_task(lanes.fetch(MISC, "SELECT 1"))
+    done, _ = await asyncio.wait([asking], timeout=3 * failover.RETRY_EVERY_S)
+    assert not done
+    hosts_file.write_text(make_conninfo(host=conninfo_to_dict(database)["host"]))
+    assert await asking == [(1,)]
+    await lanes.close()
+
+
+async def test_it_fails_once_the_wait_is_over(database, hosts_file):
+    settings = replace(config().database, url=database, hosts_file=hosts_file, failover_wait_s=0.3)
+    with pytest.raises(DatabaseUnavailable):
+        await Lanes(settings).fetch(MISC, "SELECT 1")
+
+
+def test_the_wait_counts_from_the_start_of_the_outage(monkeypatch):
+    outage, times = failover.Outage(), iter([0, 19, 21, 50, 51])
+    monkeypatch.setattr(failover, "monotonic", lambda: next(times))
+    assert [outage.may_wait(20) for _ in range(4)] == [True, True, False, False]
+    outage.end()
+    assert outage.may_wait(20)
