@@ -96,14 +96,18 @@ class Command(NounCommand):
 
     def _rotate(self, options: Options) -> Answer:
         kind, output = Kind(options["kind"]), options["output"]
-        result = Rotation(
+        rotation = Rotation(
             kind=kind,
             say=lambda text: self.stderr.write(text, style_func=str),
             wait_s=options["wait"],
             grace_s=options["grace"],
             output=output,
             shared_files=options["shared_files"],
-        ).run()
+        )
+        try:
+            result = rotation.run()
+        except KeyboardInterrupt:
+            raise CommandError("Interrupted. Run the command again to resume.") from None
         if result.is_installed:
             message = f"Rotated the {kind} key. Earlier exports lack it. {status.EXPORT}"
             if authority.is_outdated(config()):
