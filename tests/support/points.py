@@ -21,7 +21,8 @@ def registered() -> dict[str, str]:
         for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             if ".migrations" not in found.name and not found.name.endswith("__main__"):
                 importlib.import_module(found.name)
-    return {name: point.point for name, point in failpoints.registry().items()}
+    # `keys rotate` is a command, which no campaign runs; another test may have imported it.
+    return {name: one.point for name, one in failpoints.registry().items() if one.point != "keys"}
 
 
 def rounds(names: Iterable[str]) -> list[list[str]]:
