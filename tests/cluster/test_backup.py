@@ -44,10 +44,15 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
         s3.put_object(Bucket="photos", Key="small", Body=bodies["small"])
         created = store.manage_json("backup", "create")
         assert created["state"] == "verified"
+        url, operator = store.console()
+        tier = {"backend": "filesystem", "options": {"location": str(store.home / "tier")}}
+        operator.post(f"{url}/api/v1/storage-classes", json={"name": "GLACIER", **tier})
 
         # These are only in the archived WAL.
         s3.put_object(Bucket="photos", Key="deleted", Body=bodies["deleted"])
         s3.put_object(Bucket="photos", Key="purged", Body=os.urandom(1_000_000))
+        s3.put_object(Bucket="photos", Key="remote", Body=b"remote", StorageClass="GLACIER")
+        wait_for(lambda: not ask(store, SEGMENTS, "remote"), "the transition", tail=store.log_tail)
         (target,) = ask(store, "SELECT clock_timestamp()")
         (deleted,), (purged,) = ask(store, SEGMENTS, "deleted"), ask(store, SEGMENTS, "purged")
         s3.put_object(Bucket="photos", Key="later", Body=b"later")
@@ -58,7 +63,7 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
         assert "already running" in store.command("backup", "restore").stderr
         store.stop()
 
-        for file in files(store, f"trash/*-{purged.hex}.*"):
+        for file in [*files(store, f"trash/*-{purged.hex}.*"), *store.home.glob("tier/*/*")]:
             file.unlink()
         zones = [file.parents[2] for file in files(store, f"backups/info-{created['id']}.bak")]
         assert len(set(zones)) == 2
@@ -71,12 +76,14 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
 
         assert done.returncode == 3, done.stderr
         report = json.loads(done.stdout)
-        assert report["unreadable"] == [{"bucket": "photos", "key": "purged", "version_id": "null"}]
+        assert report["unreadable"] == [
+            {"bucket": "photos", "key": key, "version_id": "null"} for key in ("purged", "remote")
+        ]
         assert report["shards_from_trash"] >= 9
         assert os.path.exists(f"{report['old_data_directory']}/PG_VERSION")
         store.start()
         keys = [one["Key"] for one in s3.list_objects_v2(Bucket="photos")["Contents"]]
-        assert keys == ["deleted", "purged", "small"]
+        assert keys == ["deleted", "purged", "remote", "small"]
         for key, body in bodies.items():
             assert s3.get_object(Bucket="photos", Key=key)["Body"].read() == body
         paused = ask(store, "SELECT name FROM job_family WHERE paused ORDER BY name")

@@ -40,8 +40,10 @@ def connected(server, user="objstore"):
     options = {**before["OPTIONS"], "host": str(server.sockets)}
     place = {"NAME": "objstore", "HOST": str(server.sockets), "OPTIONS": options}
     connection.settings_dict = {**before, **place}
+    # The first host is down, as after a failover.
+    url = f"postgresql://{user}@/objstore?host={server.sockets}/absent,{server.sockets}"
     try:
-        with override(database={"url": server.url().replace("objstore@", f"{user}@")}):
+        with override(database={"url": url}):
             yield
     finally:
         connection.close()

@@ -10,9 +10,10 @@ from uuid import UUID
 
 import pytest
 
-from core import failpoints
+from core import clock, failpoints
 from core.errors import DriveFenced, DriveFull, FailpointRaised
-from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.formats.shard_name import BackupName, ShardName
+from storage_nodes.node import trash
 from storage_nodes.node.drive import DriveLimits
 from tests.support.clock import FakeClock
 from tests.support.disks import DriveOnDisk, TestDisk
@@ -234,3 +235,26 @@ def test_a_crash_before_unlinking_leaves_the_shard_restorable(
     on_disk.restart()
 
     assert on_disk.drive.restore(NAME)
+
+
+def test_a_drive_records_how_far_back_its_trash_reaches(on_disk, time):
+    began = clock.timestamp()
+    fill(on_disk, time)
+    assert trash.purged_until(on_disk.path) is None
+
+    on_disk.drive.empty_trash(200)
+
+    assert left(on_disk) == NAMES[2:]
+    assert trash.purged_until(on_disk.path) == pytest.approx(began + 60, abs=0.01, rel=0)
+
+
+def test_a_backup_file_is_no_shard_and_bypasses_the_trash(on_disk):
+    name = BackupName.parse("base-1.bak")
+    on_disk.publish(name, BLOCK)
+    assert (on_disk.drive.backup_names(), on_disk.drive.names(None, 10)) == (["base-1.bak"], [])
+
+    assert on_disk.drive.trash(name)
+
+    assert (on_disk.drive.stat(name), on_disk.drive.trash(name)) == (None, False)
+    with pytest.raises(ValueError, match="not the name"):
+        BackupName.parse("../base-1.bak")

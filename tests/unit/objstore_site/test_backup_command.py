@@ -1,0 +1,46 @@
+"""What `objstore backup restore` accepts and refuses before it touches anything."""
+
+from argparse import ArgumentTypeError
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from core import clock
+from core.config import config, override
+from objstore_site.management.commands.backup import parse_time
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "2026-03-01T14:30:00Z",
+        "2026-03-01t14:30:00.000z",
+        " 2026-03-01 14:30 ",
+        "2026-03-01 14:30:00 UTC",
+        "2026-03-01 16:30:00+02",
+    ],
+)
+def test_times_are_read_as_people_write_them(text):
+    assert parse_time(text) == datetime(2026, 3, 1, 14, 30, tzinfo=UTC)
+
+
+def test_a_time_may_be_relative():
+    assert (clock.now() - parse_time("1h30m ago")).total_seconds() == pytest.approx(5400, abs=600)
+
+
+@pytest.mark.parametrize("text", ["", "yesterday", "ago", "-5m ago", "99999999d ago", "14:30"])
+def test_other_times_are_refused(text):
+    with pytest.raises(ArgumentTypeError, match="expected a time"):
+        parse_time(text)
+
+
+def test_the_database_of_a_highly_available_cluster_is_not_replaced(tmp_path):
+    (tmp_path / "keys").mkdir()
+    (tmp_path / "keys" / "host.json").write_text('{"version": 2}')
+
+    with override(replace(config(), home=tmp_path)), pytest.raises(CommandError, match="highly"):
+        call_command("backup", "restore")
+
+    assert [path.name for path in tmp_path.iterdir()] == ["keys"]
