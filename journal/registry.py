@@ -52,6 +52,7 @@ TABLES = (
     Table("second_factor", secret=("secret", "recovery_digests")),
     Table("audit", "audit"),
     Table("default_policy"),
+    Table("cluster_setting"),
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),
     Table("zone", "place"),

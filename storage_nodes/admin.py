@@ -17,7 +17,7 @@ from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from objstore_django.admin_lists import KnownValues, LongList
 from storage_nodes.cluster import draining
 from storage_nodes.maintenance import checks
-from storage_nodes.models import MOST_WEIGHT, DefaultPolicy, Drive, Node, Zone
+from storage_nodes.models import MOST_WEIGHT, ClusterSetting, DefaultPolicy, Drive, Node, Zone
 from storage_nodes.policy import OFFERED, group_name
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
 
@@ -179,3 +179,10 @@ class DefaultPolicyAdmin(ReadOnlyAdmin):
     """What new buckets get; `objstore cluster default-policy` changes it."""
 
     list_display = search_fields = ("policy", "source")
+
+
+@admin.register(ClusterSetting)
+class ClusterSettingAdmin(ReadOnlyAdmin):
+    """`objstore cluster settings` changes them."""
+
+    list_display = search_fields = ("key", "value", "host")

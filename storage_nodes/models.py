@@ -12,6 +12,7 @@ from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, S
 
 __all__ = [
     "MOST_WEIGHT",
+    "ClusterSetting",
     "DefaultPolicy",
     "Drive",
     "Node",
@@ -148,3 +149,22 @@ class DefaultPolicy(models.Model):
 
     def __str__(self) -> str:
         return self.policy
+
+
+class ClusterSetting(models.Model):
+    """A setting that every host of a cluster takes on when it starts."""
+
+    key = models.TextField(primary_key=True)
+    value = models.TextField(blank=True)
+    host = models.TextField(
+        db_default="", blank=True, help_text="The host that was started with it, if any"
+    )
+    is_flag = models.BooleanField(
+        db_default=False, help_text="It stays when that host starts without it"
+    )
+
+    class Meta:
+        db_table = "cluster_setting"
+
+    def __str__(self) -> str:
+        return self.key

@@ -48,6 +48,13 @@ def settings_parser() -> argparse.ArgumentParser:
 
 def consume_flags(argv: list[str]) -> list[str]:
     """Apply the settings flags, wherever they stand, and return the other arguments."""
+    values, rest = read_flags(argv)
+    apply_flags(values)
+    return rest
+
+
+def read_flags(argv: list[str]) -> tuple[dict[str, RawValue], list[str]]:
+    """The settings flags by the names of their variables, and the other arguments."""
     parsed, rest = settings_parser().parse_known_args(argv)
     variables = {setting.key: setting.env for setting in settings()}
     values = {CONFIG_VARIABLE: RawValue(parsed.config or "", "--config")}
@@ -62,5 +69,4 @@ def consume_flags(argv: list[str]) -> list[str]:
     for flag, key in FLAGS.items():
         if text := getattr(parsed, key):
             values[variables[key]] = RawValue(text, flag)
-    apply_flags({name: value for name, value in values.items() if value.text.strip()})
-    return rest
+    return {name: value for name, value in values.items() if value.text.strip()}, rest

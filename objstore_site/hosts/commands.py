@@ -14,7 +14,7 @@ from jobs.progress_bar import wait_with_progress
 from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from objstore_site.ha import conversion, members, recovery
 from objstore_site.ha.site import Site
-from objstore_site.hosts import membership, network, removal
+from objstore_site.hosts import membership, network, removal, shared_settings
 from storage_nodes.models import Drive
 from tenants import audit
 
@@ -30,6 +30,9 @@ def declare(command: NounCommand) -> None:
     command.verb(
         "set-address", _set_address, "Change this host's address, from its next start."
     ).add_argument("address", help="an IP address or a host name")
+    settings = command.verb("settings", _settings, "Show or change the remembered settings.")
+    settings.add_argument("assignments", nargs="*", metavar="KEY=VALUE")
+    settings.add_argument("--unset", action="append", default=[], metavar="KEY")
     _declare_recover(command)
     command.verb(
         "patronictl", _patronictl, "Run Patroni's own command line on this member."
@@ -102,6 +105,15 @@ def _set_address(options: Options) -> Answer:
     if options["json"]:
         return {"address": address}
     return f"Now restart `objstore run`. The other hosts then learn the address {address}."
+
+
+def _settings(options: Options) -> Answer:
+    if membership.read(config().home) is None:
+        raise CommandError("This host belongs to no cluster. Use flags or a configuration file.")
+    if options["assignments"] or options["unset"]:
+        shared_settings.change(config(), options["assignments"], options["unset"], actor=ACTOR)
+        _say("A host takes on the change when it starts. Restart the hosts one at a time.")
+    return shared_settings.listing(config())
 
 
 def _recover(options: Options) -> Answer:

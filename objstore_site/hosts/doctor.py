@@ -19,7 +19,7 @@ from kms import control
 from kms.models import KmsKey
 from objstore_django import statements
 from objstore_site.backups import findings as backup_findings
-from objstore_site.hosts import redundancy, sharing
+from objstore_site.hosts import redundancy, shared_settings, sharing
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
@@ -192,6 +192,7 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "kms": (_kms, _REACH_PROVIDER),
     "clock": (_clock, _SYNC_CLOCKS),
     "nodes": (_nodes, _COPY_KEYS),
+    "settings": (shared_settings.check, "Run `objstore cluster settings`."),
     "redundancy": (redundancy.check, "Run `objstore cluster status`."),
     "backups": (backup_findings.check, "Run `objstore backup list`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),

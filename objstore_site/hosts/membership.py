@@ -12,6 +12,7 @@ from core.config import apply_flags, config
 from core.errors import ConfigurationError
 from core.io.files import replace_durably
 from core.settings.sources import RawValue
+from objstore_site.hosts import remembered
 from objstore_site.hosts.network import bracketed
 
 POSTGRES_PORT, REDIS_PORT = 5432, 6379
@@ -123,9 +124,10 @@ def node_name(home: Path, number: int = 1) -> str:
 
 
 def apply() -> None:
-    """Use the recorded addresses for the settings that were not given."""
+    """Use the recorded addresses and settings for those that were not given."""
     membership = read(config().home)
     if membership is not None:
+        remembered.apply()
         recorded = {
             "OBJSTORE_NODES_HOST": membership.address,
             "OBJSTORE_NODES_TLS": "true" if membership.authority else "",

@@ -10,9 +10,9 @@ import sys
 
 from core.config import apply_flags, config, environment
 from core.errors import ConfigurationError
-from core.settings.flags import consume_flags, settings_parser
+from core.settings.flags import read_flags, settings_parser
 from core.settings.sources import RawValue
-from objstore_site.hosts import membership
+from objstore_site.hosts import membership, remembered
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
 
@@ -23,12 +23,14 @@ def main() -> int:
     arguments = _parser().parse_intermixed_args()
     inherited = environment()
     try:
-        consume_flags(sys.argv[1:])
+        flags, _ = read_flags(sys.argv[1:])
+        apply_flags(flags)
+        given = remembered.as_given(flags) if membership.read(config().home) else None
         membership.apply()
         _default_empty_hosts()
         # Loaded here, where a package that is not installed can be named in a sentence.
         runner = importlib.import_module("objstore_site.local.runner")
-        if runner.run(config(), terminal, arguments.drives):
+        if runner.run(config(), terminal, arguments.drives, given):
             os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], inherited)
     except Complaint as why:
         terminal.complain(str(why))

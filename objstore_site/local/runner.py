@@ -23,8 +23,9 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 from core.config import Config
+from core.config import config as current_config
 from core.tls import server_context
-from objstore_site.hosts import membership
+from objstore_site.hosts import membership, remembered
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint, RestartNeeded
@@ -86,13 +87,15 @@ class Runner:
         self._took_requests = False
         self.wants_restart = False
 
-    def run(self) -> None:
+    def run(self, given: remembered.Remembered | None = None) -> None:
         """Start everything and stay until told to stop."""
         self._listen_to_signals()
         self.home.prepare()
         self.home.lock()
         self._end_orphans()
         refuse_taken_ports(self.config)
+        if given is not None:
+            remembered.write(self.home.path, given)
         try:
             self._interruptible = True
             self._start()
@@ -126,7 +129,6 @@ class Runner:
         write_servers(home.path, self.servers.addresses())
         terminal.step("servers", self.servers.described())
 
-        nodes = plan.nodes()
         # Nodes want the key and the drives that the first preparation makes; later they need not
         # wait, unless the drives may change.
         nodes_wait = (
@@ -135,10 +137,13 @@ class Runner:
             or not self.config.nodes.key_file.exists()
         )
         if not nodes_wait:
-            self._launch(nodes)
+            self._launch(plan.nodes())
+        settings = remembered.read(home.path)
         self._prepare_database(plan.preparing(self.drives))
+        if remembered.follow_cluster(settings):
+            plan = self._plan_again(plan)
         if nodes_wait:
-            self._launch(nodes)
+            self._launch(plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
         self._launch(plan.doors())
@@ -162,6 +167,17 @@ class Runner:
         )
         if not paths and (shortage := home.lacks_room(self.config.nodes)):
             terminal.say(shortage)
+
+    def _plan_again(self, former: Plan) -> Plan:
+        """The cluster's settings have changed, and the fork server has loaded the old ones."""
+        assert self.servers is not None
+        former.fork_server.end()
+        self.config = replace(current_config(), cluster=self.config.cluster)
+        refuse_unusable_settings(self.config)
+        self.plan = Plan(self.config, self.home, self.servers.addresses())
+        self.plan.fork_server.begin()
+        self.terminal.step("settings", "taken from the cluster")
+        return self.plan
 
     def _join_cluster(self, cluster: ClusterServers) -> None:
         """Start this host's share of the servers, and wait for the database without a limit."""
@@ -351,7 +367,12 @@ class Runner:
             os.read(self._wakeup, 4096)
 
 
-def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ()) -> bool:
+def run(
+    config: Config,
+    terminal: Terminal,
+    drive_arguments: Sequence[str] = (),
+    given: remembered.Remembered | None = None,
+) -> bool:
     """Check what was given, then run. Returns whether the store wants to be started again."""
     drives = validate_drives(config.home, drive_arguments)
     if drives or remembered_drives(config.home):
@@ -364,7 +385,7 @@ def run(config: Config, terminal: Terminal, drive_arguments: Sequence[str] = ())
     if config.redis.url and cluster is None:
         safety.refuse_absent_redis(config)
     runner = Runner(config, terminal, drives, cluster)
-    runner.run()
+    runner.run(given)
     return runner.wants_restart
 
 

@@ -21,7 +21,7 @@ from buckets.default_policy import apply_setting
 from core.config import Config, config
 from jobs import partitions
 from objstore_site import functions
-from objstore_site.hosts import membership
+from objstore_site.hosts import membership, shared_settings
 from objstore_site.hosts.network import bracketed
 from objstore_site.local import credentials
 from objstore_site.local.drives import validate_drives
@@ -80,6 +80,7 @@ class Command(BaseCommand):
             home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
             devices = register_nodes(current, address, paths, actor=ACTOR)
         apply_setting(actor=ACTOR)
+        shared_settings.synchronize(current, actor=ACTOR)
         if devices is not None:
             home.durability.write_text(
                 describe_durability(policy(default_policy.current()), devices)
