@@ -13,6 +13,7 @@ from django.db.models.functions import Now
 
 from core.config import config
 from core.errors import BackupError, BackupUnavailable, StoreError
+from jobs.step import NotYet
 from objstore_backup import archiver, envelope, maintenance, names, restore_test
 from objstore_backup.catalog import Entry, Manifest
 from objstore_backup.destinations.base import Check, Destination
@@ -43,12 +44,13 @@ def create(check: Check, *, is_scheduled: bool = False) -> Entry:
         except BackupUnavailable as error:
             BackupState.change(unavailable=error.message, error="")
             raise
-        except (StoreError, OSError) as error:
-            BackupState.change(error=getattr(error, "message", str(error)))
-            raise
-        except BaseException:
+        except (NotYet, KeyboardInterrupt):
             with suppress(DatabaseError):  # it was stopped, which is no reason to wait
                 BackupState.change(attempted=attempted, failures=F("failures") - 1)
+            raise
+        except Exception as error:
+            with suppress(DatabaseError):
+                BackupState.change(error=getattr(error, "message", str(error)))
             raise
         BackupState.change(failures=0, error="")
         return entry

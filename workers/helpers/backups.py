@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from core.errors import BackupError
+from core.errors import LeaseLost, StoreError
 from jobs.step import NotYet
 from objstore_backup.destinations.base import Check
 from workers.runtime import stopping
@@ -28,5 +28,7 @@ def run_round(work: Callable[[Check], None], context: Context) -> None:
 
     try:
         work(check)
-    except (BackupError, OSError) as error:
+    except LeaseLost:
+        raise
+    except (StoreError, OSError) as error:
         log.error("Database backup failed", extra={"why": str(error)})
