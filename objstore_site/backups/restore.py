@@ -102,11 +102,6 @@ def restore_into(
 def lock_stopped_home() -> Path:
     """Keep the store from starting until this process ends. Returns its data directory."""
     current = config()
-    if _host_version(current.home) > 1:
-        raise BackupError(
-            "This host belongs to a highly available cluster, whose database `backup restore`"
-            " cannot replace."
-        )
     if "DATABASE_URL" in current.explicit and current.database.url:
         raise BackupError(
             "This host does not run the store's database. Restore on the host that does, or pass"
@@ -135,10 +130,3 @@ def describe_horizon(result: Restored) -> str:
     if result.restored_to < horizon:
         text += " The target is earlier, so some objects may be unreadable."
     return text
-
-
-def _host_version(home: Path) -> int:
-    try:
-        return int(json.loads((home / "keys" / "host.json").read_bytes()).get("version", 1))
-    except FileNotFoundError:
-        return 0

@@ -7,6 +7,7 @@ epoch is set aside, never deleted.
 from __future__ import annotations
 
 import shutil
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -39,7 +40,11 @@ def has_database(site: Site) -> bool:
 def set_aside(site: Site) -> Path | None:
     """Rename the data directory, if it holds anything, and return its new name."""
     data = site.home.database
-    if not data.is_dir() or not any(data.iterdir()):
+    if not data.is_dir():
+        return None
+    if not any(data.iterdir()):
+        with suppress(OSError):  # it may be a mount point
+            data.rmdir()
         return None
     return data.rename(data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}"))
 

@@ -30,7 +30,7 @@ from objstore_site.local import marks
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
 from objstore_site.local.waiting import NotInTime, wait_until
 
-STANDBY, JOURNAL = "standby", "journal"
+STANDBY, JOURNAL, BACKUP = "standby", "journal", "backup"
 _PAUSED_WITHIN_S = 240.0
 # A standby that fell behind this long before the primary was last seen is older than the journal.
 _STANDBY_MARGIN_S = 10.0
@@ -68,6 +68,27 @@ class Survey:
     def others(self) -> list[Profile]:
         """The other hosts that are running."""
         return [one.profile for name, one in self.reports.items() if name != self.site.name]
+
+    def node_urls(self, *, only_serving: bool = False) -> list[str]:
+        """The node ports of the other running hosts. One that waits for the database has none."""
+        scheme = "https" if self.site.uses_tls else "http"
+        return [
+            f"{scheme}://{bracketed(host.address)}:{host.node_port}"
+            for host in self.others
+            if not only_serving or _offers_drives(host)
+        ]
+
+    @property
+    def precautions(self) -> str:
+        """What to check before the recovery is confirmed."""
+        if not self.missing:
+            return "Every host answers. Run this again with --yes."
+        missing = ", ".join(f"{host.name} ({host.address})" for host in self.missing)
+        return (
+            f"These hosts do not answer: {missing}. Start `objstore run` on each that has"
+            " survived, make sure that the others are stopped and not just cut off, and run this"
+            " again with --yes."
+        )
 
     @property
     def missing(self) -> list[Host]:
@@ -197,8 +218,7 @@ def _wait_until_paused(survey: Survey, agents: Agents, *, needs_drives: bool) ->
             wait_until(partial(is_paused, name), what=name, timeout_s=_PAUSED_WITHIN_S, every_s=0.5)
     except NotInTime as error:
         raise InvalidRequest(f"The recovery {error} to pause. See the logs there.") from None
-    scheme = "https" if survey.site.uses_tls else "http"
-    return [f"{scheme}://{bracketed(host.address)}:{host.node_port}" for host in survey.others]
+    return survey.node_urls()
 
 
 def _offers_drives(host: Profile) -> bool:

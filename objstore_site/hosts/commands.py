@@ -12,6 +12,7 @@ from django.core.management.base import CommandError
 from core.config import config
 from jobs.progress_bar import wait_with_progress
 from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_site.backups.cluster import DAMAGE_FOUND, FromBackup
 from objstore_site.ha import conversion, members, recovery
 from objstore_site.ha.site import Site
 from objstore_site.hosts import membership, network, removal, shared_settings
@@ -44,7 +45,7 @@ def _declare_recover(command: NounCommand) -> None:
     verb.add_argument(
         "--from",
         dest="source",
-        choices=(recovery.STANDBY, recovery.JOURNAL),
+        choices=(recovery.STANDBY, recovery.JOURNAL, recovery.BACKUP),
         help="default: this host's standby if it is up to date, and otherwise the journal",
     )
     verb.add_argument(
@@ -121,33 +122,34 @@ def _recover(options: Options) -> Answer:
     if survey.has_database:
         raise CommandError("The cluster's database is running, so there is nothing to recover.")
     chosen = options["source"] or survey.best_source()
-    missing = ", ".join(f"{host.name} ({host.address})" for host in survey.missing)
     if not options["yes"]:
         raise CommandError(
-            f"This would recover the database from the {chosen}, on this host. "
-            + (f"These hosts do not answer: {missing}. " if missing else "Every host answers. ")
-            + "Start `objstore run` on each host that has survived, make sure that the others are"
-            " stopped and not just cut off, and run this again with --yes."
+            f"This would recover the database from the {chosen}, on this host. {survey.precautions}"
         )
-    flags = [
-        f"--{name.replace('_', '-')}" for name in ("accept_gaps", "without_keys") if options[name]
-    ]
-    source = recovery.from_journal(flags) if chosen == recovery.JOURNAL else None
-    roster = recovery.recover(survey, source, _say)
+    flags = [name for name in ("accept_gaps", "without_keys") if options[name]]
+    backup = FromBackup()
+    sources: dict[str, recovery.Source | None] = {
+        recovery.STANDBY: None,
+        recovery.JOURNAL: recovery.from_journal([f"--{one.replace('_', '-')}" for one in flags]),
+        recovery.BACKUP: backup,
+    }
+    roster = recovery.recover(survey, sources[chosen], _say)
+    if backup.report:
+        _say(backup.report)
+    missing = [host.name for host in survey.missing]
+    if backup.found_damage:
+        raise CommandError(
+            "The database is recovered, but not all of its objects were found.",
+            returncode=DAMAGE_FOUND,
+        )
     if options["json"]:
-        return {
-            "source": chosen,
-            "epoch": roster.epoch,
-            "missing": [h.name for h in survey.missing],
-        }
-    started = (
-        "The hosts start again"
-        if survey.site.name in survey.reports
-        else "Start `objstore run` here"
-    )
-    lines = [f"Recovered from the {chosen}. {started}; then run `objstore cluster verify`."]
+        return {"source": chosen, "epoch": roster.epoch, "missing": missing}
+    is_running = survey.site.name in survey.reports
+    start = "The hosts start again" if is_running else "Start `objstore run` here"
+    lines = [f"Recovered from the {chosen}. {start}; then run `objstore cluster verify`."]
     if missing:
-        lines.append(f"Rejoin these hosts, or remove them with `cluster remove-host`: {missing}.")
+        names = ", ".join(missing)
+        lines.append(f"Rejoin these hosts, or remove them with `cluster remove-host`: {names}.")
     return "\n".join(lines)
 
 

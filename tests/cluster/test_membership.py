@@ -1,8 +1,10 @@
 """Hosts come, go, move and return, and the cluster follows with no file edited."""
 
+import json
 import shutil
 import signal
 import threading
+from datetime import UTC, datetime
 
 import psutil
 import psycopg
@@ -216,6 +218,37 @@ def test_one_command_rebuilds_the_database_of_a_lost_first_host(cluster):
     cluster.settled()
     assert drives_in_use(first) == sorted(host.name for host in cluster.hosts)
     assert_holds(cluster, first, "before")
+
+
+def test_a_running_cluster_goes_back_to_a_time_after_a_failover_and_a_key_rotation(cluster):
+    first, second, third = grow(cluster, "--tls")
+    cluster.settled()
+    write(cluster, first, "backed-up")
+    assert second.command("backup", "create", within_s=400).returncode == 0
+    first.kill()
+    write(cluster, second, "archived")
+    first.start()
+    cluster.settled()
+    target = datetime.now(UTC).isoformat()
+    write(cluster, second, "later")
+    assert third.command("keys", "rotate", "master", within_s=400).returncode == 0
+
+    def is_archived():
+        third.manage("jobs", "run", "backup_wal", "--wait")
+        return third.command("backup", "restore", "--to", target, "--dry-run").returncode == 0
+
+    wait_for(is_archived, "the WAL to be archived", within_s=300, tail=third.log_tail)
+    assert "--yes" in third.command("backup", "restore", "--to", target).stderr
+
+    done = third.command("backup", "restore", "--to", target, "--yes", "--json", within_s=600)
+
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout)["unreadable"] == []
+    assert cluster.settled() is third
+    first.wait_until_ready()
+    listed = cluster.client(first).list_objects_v2(Bucket="kept")["Contents"]
+    assert [one["Key"] for one in listed] == ["archived", "backed-up"]
+    assert_holds(cluster, first, "archived", "backed-up")
 
 
 def test_hosts_are_known_by_ipv6_addresses_and_names(cluster):

@@ -27,13 +27,13 @@ from objstore_backup.models import BackupState
 from objstore_backup.postgres import primary as primaries
 from objstore_django.commands import ACTOR, Answer, NounCommand, Options, table
 from objstore_site.backups import restore
+from objstore_site.backups.cluster import DAMAGE_FOUND, FromBackup
+from objstore_site.ha import recovery
+from objstore_site.ha.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
 from storage_nodes.cluster.status_text import size_text
 from tenants import audit
-
-# As `cluster verify`: the command did its work, and found damage.
-DAMAGE_FOUND = 3
 
 
 class Command(NounCommand):
@@ -62,6 +62,9 @@ class Command(NounCommand):
             help="create this data directory instead of replacing the embedded database",
         )
         parser.add_argument("--dry-run", action="store_true", help="only say what would be done")
+        parser.add_argument(
+            "--yes", action="store_true", help="confirm that a highly available cluster may pause"
+        )
         _add_places(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -151,6 +154,10 @@ class Command(NounCommand):
         return f"Backup {entry.id} passed its restore test, with {counted(versions, 'version')}."
 
     def restore(self, options: Options) -> Answer:
+        site = Site.of(config())
+        is_managed = site and site.membership.is_ha and "DATABASE_URL" not in config().explicit
+        if site and is_managed and not options["into"]:
+            return self._restore_cluster(site, options)
         data = options["into"] or restore.lock_stopped_home()
         if options["into"] and (data.exists() or not data.parent.is_dir()):
             raise CommandError("--into needs a new directory whose parent exists.")
@@ -171,6 +178,34 @@ class Command(NounCommand):
             document = asdict(result)
             return {**(document.pop("outcome") or {}), **document, "dry_run": options["dry_run"]}
         return _describe(result)
+
+    def _restore_cluster(self, site: Site, options: Options) -> Answer:
+        if options["drive"]:
+            raise CommandError("In a highly available cluster, each host offers its own drives.")
+        survey = recovery.Survey.take(site)
+        source = FromBackup(
+            to=options["to"],
+            backup_id=options["backup"],
+            served=options["node"],
+            as_json=options["json"],
+        )
+        preview = source.preview(survey, _paths(options))
+        plan = (
+            f"Backup {preview.backup} restores to {time_text(preview.restored_to)}."
+            f" {restore.describe_horizon(preview)}"
+        )
+        if options["dry_run"]:
+            document = {name: value for name, value in asdict(preview).items() if name != "outcome"}
+            return {**document, "dry_run": True} if options["json"] else plan
+        if not options["yes"] and (survey.reports or survey.missing):
+            raise CommandError(f"{plan} All hosts would pause and go back. {survey.precautions}")
+        recovery.recover(survey, source, self.stderr.write)
+        if source.found_damage:
+            self._verdict = "The database is restored, but not all of its objects were found."
+        if options["json"]:
+            return dict(json.loads(source.report))
+        restarted = "\nThe hosts that were running start again by themselves."
+        return source.report + (restarted if survey.reports else "")
 
 
 def parse_time(text: str) -> datetime:

@@ -1,14 +1,11 @@
 """What `objstore backup restore` accepts and refuses before it touches anything."""
 
 from argparse import ArgumentTypeError
-from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from django.core.management import CommandError, call_command
 
 from core import clock
-from core.config import config, override
 from objstore_site.management.commands.backup import parse_time
 
 
@@ -34,13 +31,3 @@ def test_a_time_may_be_relative():
 def test_other_times_are_refused(text):
     with pytest.raises(ArgumentTypeError, match="expected a time"):
         parse_time(text)
-
-
-def test_the_database_of_a_highly_available_cluster_is_not_replaced(tmp_path):
-    (tmp_path / "keys").mkdir()
-    (tmp_path / "keys" / "host.json").write_text('{"version": 2}')
-
-    with override(replace(config(), home=tmp_path)), pytest.raises(CommandError, match="highly"):
-        call_command("backup", "restore")
-
-    assert [path.name for path in tmp_path.iterdir()] == ["keys"]

@@ -1,0 +1,103 @@
+"""A cluster of release 4fc61f5 is upgraded host by host and then converted, all under load."""
+
+import itertools
+import os
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.s3.accounts import client_for
+from tests.support.hosts import cluster_of_hosts
+from tests.support.local_store import wait_for
+from tests.support.repository import REPOSITORY
+
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(1800)]
+
+
+@pytest.fixture
+def old_release(tmp_path):
+    archive = subprocess.run(
+        ["git", "archive", "4fc61f5"], cwd=REPOSITORY, capture_output=True, check=False
+    )
+    if archive.returncode:
+        pytest.skip("This checkout lacks the history of release 4fc61f5.")
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
+    return tmp_path
+
+
+def run_from(host, directory):
+    host.directory = directory
+    host._settings["PYTHONPATH"] = str(directory)
+
+
+class Load:
+    """A client with boto3's default retries for each host that a load balancer would use."""
+
+    def __init__(self, cluster):
+        self.keys = (cluster.access.access_key, cluster.access.secret_key)
+        self.written, self.failures, self._numbers = {}, [], itertools.count()
+
+    def during(self, action, hosts):
+        stop, before = threading.Event(), len(self.written)
+        with ThreadPoolExecutor() as pool:
+            for host in hosts:
+                pool.submit(self._run, client_for(host.endpoint, *self.keys, retries=None), stop)
+            try:
+                wait_for(lambda: len(self.written) > before or self.failures, "the load")
+                action()
+            finally:
+                stop.set()
+        assert self.failures == []
+
+    def _run(self, s3, stop):
+        while not stop.wait(0.3):
+            number = next(self._numbers)
+            key, body = f"key-{number}", os.urandom(1000 if number % 5 else 700_000)
+            try:
+                s3.put_object(Bucket="load", Key=key, Body=body)
+                self.written[key] = body
+                assert s3.get_object(Bucket="load", Key=key)["Body"].read() == body
+            except Exception as error:
+                self.failures.append((s3.meta.endpoint_url, key, error))
+
+
+def test_no_request_fails(old_release):
+    with cluster_of_hosts(drives=3) as cluster:
+        first, second, third = hosts = [cluster.new_host() for _ in range(3)]
+        for host in hosts:
+            run_from(host, old_release)
+        first.manage("cluster", "init", "--address", first.address, "--zone", first.zone, "--tls")
+        first.run_command = [sys.executable, "-m", "objstore_site.local", *map(str, first.drives)]
+        first.start()
+        cluster.access = first.access
+        cluster.join(second)
+        cluster.join(third)
+        cluster.client(first).create_bucket(Bucket="load")
+        first.manage("bucket", "set", "load", "--storage-policy", "ec-6-3")
+        load = Load(cluster)
+
+        for host in (third, second, first):
+
+            def upgrade(host=host):
+                host.stop()
+                run_from(host, REPOSITORY)
+                host.start()
+
+            load.during(upgrade, [other for other in hosts if other is not host])
+            if host is second:
+                assert "No agent answers" in host.command("cluster", "enable-ha").stderr
+        assert not (first.home / "etcd").exists()
+
+        def convert():
+            done = second.command("cluster", "enable-ha", within_s=900)
+            assert "is highly available" in done.stdout, done.stderr
+
+        load.during(convert, hosts)
+        assert cluster.settled() is first
+        load.during(first.stop, [second, third])
+        s3 = cluster.client(third)
+        for key, body in load.written.items():
+            assert s3.get_object(Bucket="load", Key=key)["Body"].read() == body
