@@ -14,7 +14,7 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run run-regions venv-test test test-quick test-extended lint types format bench chaos cluster-test deploy-check clients conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-quick test-extended lint types format bench chaos cluster-test deploy-check clients conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -42,6 +42,9 @@ run: venv ## Start the whole store on this machine (Ctrl-C stops it, a second ru
 
 run-regions: venv ## Start two stores that replicate the bucket `shared` to each other
 	@exec $(PYTHON) -m objstore_site.local.regions $(ARGS)
+
+run-cluster: venv ## Start a highly available cluster of three hosts on loopback addresses
+	@exec $(PYTHON) -m objstore_site.local.cluster $(ARGS)
 
 # What tests need beyond `make venv`, and a store does not: clients that are large, or want another botocore.
 $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clients-s3fs.txt
