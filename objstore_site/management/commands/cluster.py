@@ -13,7 +13,7 @@ from objects.tiers.registered import remote_names
 from objstore_django.commands import ACTOR, Answer, Options
 from objstore_site.ha import selection
 from objstore_site.ha.site import Site
-from objstore_site.hosts import commands, joining, membership
+from objstore_site.hosts import commands, joining, membership, proxy_config
 from objstore_site.local.complaint import Complaint
 from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.management.commands import cluster
@@ -55,6 +55,7 @@ class Command(cluster.Command):
                 help="failure domain; default: the host's name",
             )
         commands.declare(self)
+        proxy_config.declare(self)
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
