@@ -104,11 +104,12 @@ http {{
             if ($request_method ~ ^(GET|HEAD)$) {{
                 return 204;
             }}
-            proxy_pass {scheme}://objstore_s3/ready?;
+            set $args "";
+            proxy_pass {scheme}://objstore_s3/ready;
             proxy_method GET;
             proxy_pass_request_headers off;
             proxy_pass_request_body off;
-            proxy_set_header Host $http_host;
+            proxy_set_header Host localhost;
             proxy_set_header Connection "";
             proxy_set_header Content-Length "";
             proxy_read_timeout 2s;
@@ -123,7 +124,8 @@ http {{
             proxy_pass {scheme}://objstore_console;
         }}
     }}
-}}"""
+}}
+"""
 
 
 def _nginx_upstream(service: str, places: list[str]) -> str:
@@ -180,7 +182,8 @@ defaults
 
 {_haproxy_service(balancer, "s3", balancer.s3_port)}
 
-{_haproxy_service(balancer, "console", balancer.console_port)}"""
+{_haproxy_service(balancer, "console", balancer.console_port)}
+"""
 
 
 def _haproxy_service(balancer: Balancer, service: str, port: int) -> str:

@@ -1,160 +1,107 @@
-"""Cuts each host, kills the primary and Redis, and restarts each host, under load. Needs root.
+"""Kills, cuts off and wipes the hosts of a cluster under load, and checks what clients saw.
 
-It runs in namespaces of its own, so no process, address or mount outlives it.
+It needs root, and runs in namespaces of its own, so no process, address or mount outlives it.
 """
 
 import argparse
 import os
+import secrets
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
-import threading
-import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
-from dataclasses import replace
-from itertools import pairwise
+import traceback
+from collections import Counter
 from pathlib import Path
 
-import requests
-
-from core.settings.redis_url import RedisAddress
 from objstore_site.local import programs
 from tests.hosts import topology
-from tests.hosts.cut_off import CutOffRequests
-from tests.s3.accounts import patient_client
-from tests.support import campaign
-from tests.support.local_store import wait_for
+from tests.hosts.clients import BUCKET, Endpoint, Histories, Probe
+from tests.hosts.phases import PHASES, Campaign, say
+from tests.support import balancers
 
-CUT_S, MAX_OUTAGE_S = 35, 30
-PROBE_EVERY_S, PROBE_TIMEOUT_S = 0.25, 5
-
-
-class Probe:
-    """PUTs at a fixed rate and without retries, so an outage counts by its length."""
-
-    def __init__(self, s3):
-        s3.create_bucket(Bucket="probe")
-        self.s3, self.sent, self.succeeded, self.stop = s3, 0, {}, threading.Event()
-        self.misses = []
-        self.thread = threading.Thread(target=self._run, daemon=True)
-        self.thread.start()
-
-    def _run(self):
-        with ThreadPoolExecutor(32) as pool:
-            while not self.stop.wait(PROBE_EVERY_S):
-                self.sent += 1
-                pool.submit(self._put, str(self.sent))
-
-    def _put(self, key):
-        url = self.s3.generate_presigned_url("put_object", {"Bucket": "probe", "Key": key})
-        with suppress(requests.RequestException):
-            if requests.put(url, data=key.encode(), timeout=PROBE_TIMEOUT_S):
-                self.succeeded[key] = time.monotonic()
-
-    @contextmanager
-    def during(self, fault):
-        began = time.monotonic()
-        yield
-        enough = len(self.succeeded) + 8
-        wait_for(lambda: len(self.succeeded) >= enough, "writes to resume")
-        times = [began, *sorted(at for at in list(self.succeeded.values()) if at > began)]
-        outage_s = max(b - a for a, b in pairwise(times))
-        print(f"{time.strftime('%X')} {fault}: no writes for {outage_s:.1f} s", flush=True)
-        if outage_s > MAX_OUTAGE_S:
-            self.misses.append(fault)
+# The shell stays as process 1, where it reaps orphans.
+ISOLATED = (
+    *("unshare", "--net", "--pid", "--ipc", "--mount-proc", "--kill-child"),
+    *("bash", "-c", 'mount -t tmpfs tmpfs /run && "$@"; exit $?', "-"),
+)
 
 
-def redis_primary(hosts):
-    with RedisAddress.parse(topology.REDIS_URL).client(timeout_s=5) as client:
-        address = client.connection_pool.get_master_address()[0]
-    return next(host for host in hosts if host.address == address)
-
-
-def hurt(hosts, probe, kills):
-    with probe.during("cut a standby briefly"):
-        probe.misses += CutOffRequests(hosts).measure()
-    for host in hosts:
-        role = "primary" if topology.settled_primary(hosts) is host else "standby"
-        with probe.during(f"cut {host.name} ({role})"):
-            host.plug(is_connected=False)
-            time.sleep(CUT_S)
-            host.plug(is_connected=True)
-            host.wait_until_ready()
-    for _ in range(kills):
-        host = topology.settled_primary(hosts)
-        with probe.during(f"kill the primary on {host.name}"):
-            os.kill(
-                int((host.data / "postgresql" / "postmaster.pid").read_text().split()[0]),
-                signal.SIGKILL,
-            )
-    with probe.during("kill Redis"):
-        host = redis_primary(hosts)
-        host.services["redis"].kill()
-        host.manage("jobs", "run", "usage", "--wait")
-        host.serve("redis")
-    for host in hosts:
-        topology.settled_primary(hosts)
-        with probe.during(f"restart {host.name}"):
-            host.reboot()
-            topology.settled_primary(hosts)
-            host.start()
-
-
-def run(root, kills):
-    hosts = topology.build(root)
-    load = campaign.Campaign(hosts[0], root / "ledger", replace(campaign.MIX, clients=2))
-    load.begin()
-    load.sql("UPDATE job_family SET interval_s = NULL")
-    for bucket in campaign.MIX.buckets:
-        hosts[0].manage("bucket", "set", bucket, "--storage-policy", "ec-6-3")
-    probe = Probe(patient_client(hosts[0]))
+def run(root, options):
+    """Returns what went wrong, as sentences."""
+    say(f"Building three hosts; the seed is {options.seed}")
+    cluster = topology.build(root, use_tls=options.tls, program=options.balancer)
+    s3 = cluster.client(cluster.hosts[0])
+    s3.create_bucket(Bucket=BUCKET)
+    gateways = [Endpoint(host.endpoint, cluster.access) for host in cluster.hosts]
+    probe = Probe(Endpoint(topology.BALANCER, cluster.access))
+    histories = Histories(
+        gateways, writers=options.writers, pause_s=options.pause, seed=options.seed
+    )
     try:
-        hurt(hosts, probe, kills)
+        campaign = Campaign(cluster, probe, histories, options)
+        for name in options.only or PHASES:
+            say(f"Phase {name}")
+            PHASES[name](campaign)
     finally:
-        probe.stop.set()
-        probe.thread.join()
-    print(load.finish().demand_clean())
-    for key in probe.succeeded:
-        assert probe.s3.get_object(Bucket="probe", Key=key)["Body"].read() == key.encode()
-    print(f"{len(probe.succeeded) / probe.sent:.1%} of {probe.sent} probes succeeded")
-    return f"Too slow: {', '.join(probe.misses)}" if probe.misses else None
+        probe.stop()
+        histories.stop()
+        histories.save(root / "histories.jsonl")
+    print(campaign.summary())
+    outcomes = Counter(one.outcome for history in histories.by_key.values() for _, one in history)
+    say(f"Checking {len(probe.acknowledged)} acknowledged writes of {probe.sent} probes")
+    say(f"Checking the histories of {len(histories.by_key)} keys: {dict(outcomes)}")
+    return probe.lost(s3) + histories.violations(gateways[0])
+
+
+def run_and_exit(root, options):
+    """Exits at once, since a failure may leave threads that wait for a host."""
+    try:
+        problems = run(root, options)
+    except Exception:
+        problems = [traceback.format_exc()]
+    say("\n".join(problems) or "No acknowledged write is lost, and every history is linearizable.")
+    os._exit(1 if problems else 0)
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(
+        prog="make cluster-test",
+        description=__doc__,
+        formatter_class=argparse.ArgumentDefaultsHelpFormatter,
+    )
+    add = parser.add_argument
+    add("--only", nargs="+", action="extend", choices=PHASES, help="run these phases")
+    add("--failovers", type=int, default=31, help="of the primary, in all phases together")
+    add("--cuts", type=int, default=3, help="the least number of cuts of the primary")
+    add("--victims", type=int, default=3, choices=(1, 2, 3), help="hosts that fail in turn")
+    add("--writers", type=int, default=2, help="recording clients that write, for each host")
+    add("--pause", type=float, default=0.1, help="seconds between a recording client's requests")
+    add("--tls", action="store_true", help="encrypt the traffic between hosts")
+    add("--balancer", default="haproxy", choices=("haproxy", "nginx"), help="in front of the probe")
+    add("--seed", type=int, default=secrets.randbelow(10_000), help="for requests and start order")
+    add("--keep", action="store_true", help="keep the logs even if the test passes")
+    add("--inside", type=Path, help=argparse.SUPPRESS)
+    return parser.parse_args()
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="make cluster-test", description=__doc__)
-    parser.add_argument("--kills", type=int, default=10, help="of the PostgreSQL primary")
-    parser.add_argument("--keep", action="store_true", help="keep the logs even if it passes")
-    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
-    arguments = parser.parse_args()
-    if arguments.inside:
-        return run(arguments.inside, arguments.kills)
+    options = parse_arguments()
+    if options.inside:
+        run_and_exit(options.inside, options)
+    if os.geteuid() or not all(map(balancers.find, ("ip", "unshare", options.balancer))):
+        return f"This test needs root, ip, unshare and {options.balancer}."
+    # Nothing can be fetched from inside the namespaces.
     programs.postgresql(None)
-    if failure := programs.fetch(topology.PROGRAMS, ["etcd", "nginx"]):
-        return failure
+    programs.redis_server()
+    programs.etcd()
     root = Path(tempfile.mkdtemp(prefix="objstore-hosts-"))
     root.chmod(0o755)
     print(f"Logs are in {root}, which is kept if the test fails.", flush=True)
-    # The shell stays as process 1, where it reaps orphans.
-    script = 'mount -t tmpfs tmpfs /run && "$@"; exit $?'
-    isolated = [
-        "unshare",
-        "--net",
-        "--pid",
-        "--ipc",
-        "--mount-proc",
-        "--kill-child",
-        "bash",
-        "-c",
-        script,
-        "-",
-    ]
     status = subprocess.call(
-        [*isolated, sys.executable, "-m", "tests.hosts", f"--inside={root}", *sys.argv[1:]]
+        [*ISOLATED, sys.executable, "-m", "tests.hosts", f"--inside={root}", *sys.argv[1:]]
     )
-    if not status and not arguments.keep:
+    if not status and not options.keep:
         shutil.rmtree(root)
     return status
 

@@ -8,10 +8,9 @@ from functools import partial
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.hosts import topology
+from tests.hosts.topology import cut
 from tests.s3.accounts import client_for
 
-LIMIT_S = 3
 LARGE = os.urandom(9 << 20)
 # Each host holds four shards of `fragile`, which tolerates the loss of two.
 POLICIES = {"sturdy": "ec-6-3", "fragile": "ec-10-2"}
@@ -20,11 +19,10 @@ POLICIES = {"sturdy": "ec-6-3", "fragile": "ec-10-2"}
 class CutOffRequests:
     """Sent to the primary's gateway while a standby's host is cut off, so only nodes are lost."""
 
-    def __init__(self, hosts):
-        primary = topology.settled_primary(hosts)
-        self.victim = next(host for host in hosts if host is not primary)
-        access = hosts[0].access
-        self.s3 = client_for(f"http://{primary.address}:9000", access.access_key, access.secret_key)
+    def __init__(self, cluster, primary):
+        self.victim = cluster.others(primary)[0]
+        self.peers = cluster.others(self.victim)
+        self.s3 = client_for(primary.endpoint, cluster.access.access_key, cluster.access.secret_key)
         for bucket, policy in POLICIES.items():
             self.s3.create_bucket(Bucket=bucket)
             primary.manage("bucket", "set", bucket, "--storage-policy", policy)
@@ -49,22 +47,18 @@ class CutOffRequests:
             self.get("fragile")
 
     def measure(self):
-        """Prints the times, and returns the names of the requests that took too long."""
+        """The seconds that each request took, by its name."""
         requests = {
             "small PUT": partial(self.put, "sturdy", "small", b"small"),
             "9 MiB PUT": partial(self.put, "sturdy", "large", LARGE),
             "9 MiB GET": partial(self.get, "sturdy"),
             "failure of an unreadable object": self.get_unreadable,
         }
-        self.victim.plug(is_connected=False)
-        with ThreadPoolExecutor(len(requests)) as pool:
-            seconds = dict(zip(requests, pool.map(timed, requests.values()), strict=True))
-        self.victim.plug(is_connected=True)
-        self.victim.wait_until_ready()
+        with cut(self.victim, self.peers), ThreadPoolExecutor(len(requests)) as pool:
+            return dict(zip(requests, pool.map(timed, requests.values()), strict=True))
+
+    def clean_up(self):
         self.s3.delete_object(Bucket="fragile", Key="stored")
-        for name, taken in seconds.items():
-            print(f"{name} as a host is cut off: {taken:.1f} s", flush=True)
-        return [name for name, taken in seconds.items() if taken > LIMIT_S]
 
 
 def timed(request):

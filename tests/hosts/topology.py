@@ -1,39 +1,27 @@
-"""Three hosts on a bridge, set up from deploy/ha, with nginx in this process's namespace."""
+"""Three hosts in network namespaces on one bridge, and a load balancer beside the clients."""
 
-import os
-import secrets
 import subprocess
-import sys
-from contextlib import suppress
-from dataclasses import replace
-from pathlib import Path
-from string import Template
+from contextlib import contextmanager, suppress
 
-import psycopg
 import requests
 
-from objstore_site.local import programs
-from tests.support.local_store import SMALL, LocalStore, wait_for
-from tests.support.repository import REPOSITORY
+from tests.support import balancers, hosts
+from tests.support.local_store import wait_for
 
-PROGRAMS = Path(sys.prefix) / "cluster-test"
-ADDRESSES = {f"HOST{number}": f"10.77.0.{number}" for number in (1, 2, 3)}
-PASSWORD = secrets.token_hex(16)
-HOSTS = ",".join(ADDRESSES.values())
-DATABASE_URL = f"postgresql://objstore:{PASSWORD}@{HOSTS}/objstore?connect_timeout=2"
-REDIS_URL = f"redis+sentinel://:{PASSWORD}@{HOSTS}/objstore"
-SERVICES = ("etcd", "patroni", "redis", "sentinel")
-NOBODY = 65534
+NETWORK, DRIVES = "10.77.0", 4
+BALANCER = "http://127.0.0.1:8000"
+# Frames for this address reach nobody, and the sender gets no error.
+NOWHERE = "02:00:00:00:00:ff"
 SETTINGS = {
     **{
         name: value
-        for name, value in SMALL.items()
-        if not ("_PACKING_" in name or "_AFTER_" in name)
+        for name, value in hosts.SETTINGS.items()
+        if not ("_PACKING_" in name or "_AFTER_" in name or "_GRACE_" in name)
     },
-    "OBJSTORE_S3_HOST": "0.0.0.0",
     "OBJSTORE_S3_PORT": "9000",
-    # The namespaces share a kernel, and with it the nodes' Unix sockets.
-    "OBJSTORE_NODES_DESCRIPTORS": "false",
+    "OBJSTORE_CONSOLE_PORT": "9001",
+    "OBJSTORE_METRICS_PORT": "9091",
+    "OBJSTORE_NODE_PORT": "9101",
 }
 
 
@@ -42,138 +30,83 @@ def ip(*commands):
         subprocess.run(["ip", *command.split()], check=True)
 
 
-def get(url):
-    """The response if it is a success."""
+def answers(url):
     with suppress(requests.RequestException):
-        return requests.get(url, timeout=5) or None
+        return requests.get(url, timeout=8).ok
+    return False
 
 
-class Host(LocalStore):
+class Host(hosts.Host):
     def __init__(self, root, number):
-        self.name, self.address = f"host{number}", ADDRESSES[f"HOST{number}"]
-        self.data, self.services = root / self.name, {}
-        super().__init__(self.data / "home", SETTINGS)
-        self.inside = ["ip", "netns", "exec", self.name]
-        self.run_command[:0] = self.manage_command[:0] = self.inside
-        self.drives = [str(self.data / f"disk{n}") for n in range(4)]
-        for drive in self.drives:
-            Path(drive).mkdir(parents=True)
-        os.chown(self.data, NOBODY, NOBODY)
-        ip(
-            f"netns add {self.name}",
-            f"link add {self.name} up master switch type veth peer name eth0 netns {self.name}",
-            f"-n {self.name} addr add {self.address}/24 dev eth0",
-            f"-n {self.name} link set eth0 up",
-            f"-n {self.name} link set lo up",
+        self.label = f"host{number}"
+        super().__init__(
+            root / self.label, f"{NETWORK}.{number}", f"zone{number}", SETTINGS, DRIVES
         )
-        values = {
-            "NAME": self.name,
-            "ADDRESS": self.address,
-            "DATA": self.data,
-            "PASSWORD": PASSWORD,
-        }
-        for file in (REPOSITORY / "deploy" / "ha").glob("*.*"):
-            text = Template(file.read_text()).safe_substitute(
-                ADDRESSES | values, POSTGRES_BIN=programs.postgresql(None)
-            )
-            if file.name == "redis.conf" and number > 1:
-                text += f"replicaof {ADDRESSES['HOST1']} 6379\n"
-            (self.data / file.name).write_text(text)
+        inside = ["ip", "netns", "exec", self.label]
+        self.manage_command[:0] = inside
+        self.run_command[:0] = inside
+        self.run_command += ["--s3-host", "0.0.0.0", "--console-host", "0.0.0.0"]
+        ip(
+            f"netns add {self.label}",
+            f"link add {self.label} up master switch type veth peer name eth0 netns {self.label}",
+            f"-n {self.label} addr add {self.address}/24 dev eth0",
+            f"-n {self.label} link set eth0 up",
+            f"-n {self.label} link set lo up",
+        )
 
     @property
-    def access(self):
-        return replace(super().access, endpoint="http://127.0.0.1:9000")
-
-    @property
-    def database_url(self):
-        return f"{DATABASE_URL}&target_session_attrs=read-write"
+    def endpoint(self):
+        return f"http://{self.address}:9000"
 
     def is_ready(self):
-        return bool(get(f"http://{self.address}:9000/ready"))
-
-    def has_role(self, role):
-        return bool(get(f"http://{self.address}:8008/{role}"))
-
-    def plug(self, *, is_connected):
-        ip(f"link set {self.name} {'master switch' if is_connected else 'nomaster'}")
-
-    def serve(self, *names):
-        unprivileged = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
-        commands = {
-            "etcd": [PROGRAMS / "bin" / "etcd", "--config-file", "etcd.yml"],
-            "patroni": [*unprivileged, sys.executable, "-m", "patroni", "patroni.yml"],
-            "redis": [programs.redis_server(), "redis.conf"],
-            "sentinel": [programs.redis_server(), "sentinel.conf", "--sentinel"],
-        }
-        for name in names:
-            with (self.data / f"{name}.log").open("ab") as log:
-                self.services[name] = subprocess.Popen(
-                    self.inside + commands[name],
-                    cwd=self.data,
-                    stdout=log,
-                    stderr=log,
-                    env={"PATH": os.environ["PATH"]},
-                )
-
-    def reboot(self):
-        self.stop()
-        for name in reversed(SERVICES):
-            self.services[name].terminate()
-            self.services[name].wait()
-        self.serve(*SERVICES)
+        return answers(f"{self.endpoint}/ready")
 
 
-def settled_primary(hosts):
-    """Waits for one primary whose two standbys both count towards its quorum."""
+@contextmanager
+def cut(host, peers):
+    """Silently drops all traffic between the host and these peers. Clients still reach both."""
+    ends = [pair for peer in peers for pair in ((host, peer), (peer, host))]
+    for one, other in ends:
+        ip(f"-n {one.label} neigh replace {other.address} lladdr {NOWHERE} dev eth0 nud permanent")
+    try:
+        yield
+    finally:
+        for one, other in ends:
+            ip(f"-n {one.label} neigh del {other.address} dev eth0")
 
-    def primary():
-        others = [host for host in hosts if not host.has_role("quorum")]
-        return len(others) == 1 and others[0].has_role("primary") and others[0]
 
-    return wait_for(primary, "a primary with two standbys", within_s=240)
+class Cluster(hosts.Cluster):
+    def __init__(self, root):
+        super().__init__(root, SETTINGS, DRIVES)
+
+    def new_host(self):
+        self.hosts.append(Host(self.root, len(self.hosts) + 1))
+        return self.hosts[-1]
+
+    def others(self, host):
+        return [other for other in self.hosts if other is not host]
+
+    def recovered(self):
+        """Waits until every host is ready and both standbys stream, and returns the primary."""
+        for host in self.hosts:
+            host.wait_until_ready()
+        return self.settled()
 
 
-def build(root):
+def build(root, *, use_tls, program):
     ip(
         "link set lo up",
         "link add switch up address 02:00:00:00:00:01 type bridge",
-        "addr add 10.77.0.254/24 dev switch",
+        f"addr add {NETWORK}.254/24 dev switch",
     )
-    first, *others = hosts = [Host(root, number) for number in (1, 2, 3)]
-    for host in hosts:
-        host.serve(*SERVICES)
-    with psycopg.connect(
-        host=settled_primary(hosts).address, user="postgres", password=PASSWORD, autocommit=True
-    ) as database:
-        database.execute(f"CREATE USER objstore PASSWORD '{PASSWORD}' IN ROLE pg_read_all_stats")
-        database.execute("CREATE DATABASE objstore OWNER objstore")
-    servers = ("--set", f"database.url={DATABASE_URL}", "--set", f"redis.url={REDIS_URL}")
-    first.manage("cluster", "init", "--address", first.address, "--zone", first.name, *servers)
-    first.run_command += first.drives
-    first.start()
-    for host in others:
-        host.manage(
-            "cluster", "join", first.manage("cluster", "token"), "--zone", host.name, *host.drives
-        )
-        host.start()
-    temporary = "".join(
-        f"{kind}_temp_path {root}/{kind};"
-        for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
-    )
-    (root / "nginx.conf").write_text(
-        f"user root root; pid {root}/nginx.pid; events {{}}"
-        f" http {{ access_log off; {temporary} include {first.data}/nginx.conf; }}"
-    )
-    subprocess.run(
-        [
-            PROGRAMS / "sbin" / "nginx",
-            "-p",
-            root,
-            "-e",
-            root / "nginx.log",
-            "-c",
-            root / "nginx.conf",
-        ],
-        check=True,
-    )
-    return hosts
+    cluster = Cluster(root)
+    first = cluster.found(*(["--tls"] if use_tls else []))
+    del first.run_command[-DRIVES:]  # it remembers them, and may later return as a joined host
+    cluster.join(wait=False)
+    cluster.join(wait=False)
+    cluster.recovered()
+    cluster.wait_for_policy("ec-6-3")
+    text = first.manage("cluster", "proxy-config", program, "--listen", "127.0.0.1")
+    balancers.start(program, text, root)
+    wait_for(lambda: answers(f"{BALANCER}/ready"), program)
+    return cluster

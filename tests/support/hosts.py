@@ -47,11 +47,14 @@ class Host(LocalStore):
         for drive in self.drives:
             drive.mkdir(parents=True)
 
-    def kill(self):
-        """All processes at one moment, so that none can react to another's end."""
+    def freeze(self):
         for pid in processes.of_home(self.home):
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGSTOP)
+
+    def kill(self):
+        """All processes at one moment, so that none can react to another's end."""
+        self.freeze()
         self.kill_everything()
 
     def wipe(self):
