@@ -87,8 +87,7 @@ bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory
 chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
 	$(PYTHON) -m tests.chaos $(ARGS)
 
-cluster-test: venv ## As root: three hosts with Patroni, Sentinel and nginx, failing under load (15 minutes)
-	$(PYTHON) -m pip install --quiet --disable-pip-version-check 'patroni[etcd3]==4.1.5'
+cluster-test: venv ## As root: three hosts that are killed, cut off and wiped under load (20 minutes)
 	$(PYTHON) -m tests.hosts $(ARGS)
 
 deploy-check: venv ## Try the files in deploy/; needs Debian's prometheus (with promtool) and pgbackrest

@@ -100,7 +100,7 @@ class Campaign:
         for index in range(min(2, len(self.victims))):
             primary, peer = self.primary, self.cluster.others(self.primary)[index]
             pair = f"{primary.label} from {peer.label}"
-            with self.fault("cut the primary from one peer", pair, CUT_TARGET_S):  # noqa: SIM117
+            with self.fault("cut the primary from one peer", pair, CUT_TARGET_S):
                 with cut(primary, [peer]):
                     time.sleep(CUT_S)
                     self.wait_for_writes()
