@@ -195,7 +195,7 @@ class Jobs:
     workers: int = setting("2", "Processes of one worker for the store's own jobs, such as repair.", kind=text.positive)
     external_threads: int = setting("16", "Threads of one worker for jobs that call a tier, remote, event target or KMS. Each destination takes one at a time.", kind=text.positive)
     poll_s: float = setting("1", "How often the dispatcher polls for due jobs.", kind=text.positive_number)
-    sweep_after_s: float = setting("60", "Delay before a job lost in delivery is sent again.", kind=text.positive_number)
+    sweep_after_s: float = setting("60", "Delay before a job lost in delivery is sent again. In a cluster, `objstore run` makes it 10.", kind=text.positive_number)
     save_every_s: float = setting("5", "How often a running job saves its progress.", kind=text.positive_number)
     drive_timeout_s: float = setting("30", "How long background work waits for one read, write or flush of a drive on the same host.", kind=text.positive_number)
     keep_days: int = setting("7", "Days finished jobs are kept.", kind=text.days)

@@ -19,6 +19,8 @@ from core.io.files import replace_durably
 
 # Longer than a failover takes, and shorter than a request may stall.
 FAILOVER_WAIT_S = 20
+# A lost host takes queued jobs with it, and a periodic job such as the journal's waits meanwhile.
+RESEND_JOBS_AFTER_S = 10
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,6 +39,8 @@ class Servers:
         found = {"OBJSTORE_DATABASE_HOSTS_FILE": self.database_hosts_file}
         if "OBJSTORE_DATABASE_FAILOVER_WAIT_S" not in config.explicit:
             found["OBJSTORE_DATABASE_FAILOVER_WAIT_S"] = str(FAILOVER_WAIT_S)
+        if "OBJSTORE_JOBS_SWEEP_AFTER_S" not in config.explicit:
+            found["OBJSTORE_JOBS_SWEEP_AFTER_S"] = str(RESEND_JOBS_AFTER_S)
         return found
 
 
