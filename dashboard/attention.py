@@ -16,6 +16,8 @@ from core.wording import counted
 from jobs import feed_status
 from jobs.models import FAILED, Job, JobFamily
 from objects.models import RemoteCopy
+from objects.services.reports import availability
+from objstore_backup import status as backup_status
 from objstore_django import statements
 from objstore_events.models import Delivery
 from replication.models import Link
@@ -50,7 +52,8 @@ class Health:
 def health(forecast: capacity.Forecast | None) -> Health:
     measured = survey.latest()
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
-    findings += [*_journal(), *_tiers()]
+    service = availability.current()
+    findings += [*_service(service), *_backups(), *_journal(), *_tiers()]
     findings.sort(key=lambda finding: not finding.critical)
     if findings and findings[0].critical:
         return Health("danger", "The store needs your attention now.", findings)
@@ -65,6 +68,8 @@ def health(forecast: capacity.Forecast | None) -> Health:
         shared = ", but some drives share a disk" if capacity.drives_share_disks() else ""
         drives = counted(spare, "drive")
         sentence = f"The store is healthy: its data survives losing {drives}{shared}."
+    if len(service.members.hosts) > 1:
+        sentence += f" {service.summary}"
     return Health("success", sentence, [])
 
 
@@ -94,6 +99,21 @@ def _hardware() -> Iterator[Finding]:
         yield Finding(
             standbys.describe(), "See the database's status", "/api/v1/cluster/status", True
         )
+
+
+def _service(service: availability.Availability) -> Iterator[Finding]:
+    for problem in (*service.members.problems(), *service.problems()):
+        yield Finding(problem.text, "See the hosts", f"{_CLUSTER}#hosts", problem.is_critical)
+
+
+def _backups() -> Iterator[Finding]:
+    found, url = backup_status.current(), f"{_CLUSTER}#backups"
+    if found.state == backup_status.UNAVAILABLE:
+        yield Finding("Database backups are not possible.", "See why", url)
+    elif found.state == backup_status.OVERDUE:
+        yield Finding(found.message, "See why", url, True)
+    elif found.errors or (found.wal_lag_s or 0) > backup_status.MAX_WAL_LAG_S:
+        yield Finding("Database backups are failing or late.", "See why", url)
 
 
 def _space(forecast: capacity.Forecast | None) -> Iterator[Finding]:

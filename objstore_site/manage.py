@@ -24,7 +24,15 @@ OFFLINE = {
 # What is for a store that does not run: it brings its own database.
 STOPPED = {"rebuild"}
 # The verbs of `cluster` that work without a database.
-WITHOUT_DATABASE = {"init", "join", "set-address", "recover", "patronictl", "proxy-config"}
+WITHOUT_DATABASE = {
+    "init",
+    "join",
+    "set-address",
+    "recover",
+    "members",
+    "patronictl",
+    "proxy-config",
+}
 
 
 def main() -> None:

@@ -56,6 +56,7 @@ INSTALLED_APPS = [
 ]
 
 POSTGRES_INSTALLATION = "objstore_site.backups.installation.LocalInstallation"
+CLUSTER_MEMBERS = "objstore_site.ha.overview.current"
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",

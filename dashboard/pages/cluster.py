@@ -12,7 +12,8 @@ from dashboard.router import page
 from dashboard.views import PageView
 from jobs.catalogue import DRAIN
 from jobs.models import Job
-from objects.services.reports import durability_report
+from objects.services.reports import availability, durability_report
+from objstore_backup import status as backup_status
 from storage_nodes.cluster import survey
 from storage_nodes.cluster.status import drive_line
 from storage_nodes.models import DefaultPolicy, Drive, Node
@@ -39,6 +40,8 @@ class ClusterView(PageView):
         context = {
             "title": "Cluster",
             "drives": _drives(),
+            "service": availability.current(),
+            "backups": backup_status.current(),
             "survey": survey.latest(),
             "default_policy": DefaultPolicy.objects.first(),
             "shared_disks": capacity.drives_share_disks(),

@@ -214,6 +214,24 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The key provider {{ $labels.provider }} is unreachable or refuses requests."}
 
+      - alert: ObjstoreNoPrimary
+        expr: max(objstore_database_primary) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "No member runs the primary database. See `objstore cluster members`."}
+
+      - alert: ObjstoreServiceAtRisk
+        expr: min(objstore_service_survives{domain="host"}) == 0 and max(sum without (state) (objstore_members)) >= 3
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The cluster has three members, but would not survive the loss of a host. See `objstore cluster status`."}
+
+      - alert: ObjstoreStandbyLag
+        expr: max by (member) (objstore_standby_lag_seconds) > 30 or max by (member) (objstore_standby_lag_bytes) > 1e9
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The standby database on {{ $labels.member }} is far behind."}
+
       - alert: ObjstoreBackupOverdue
         expr: max(objstore_backup_overdue) > 0
         for: 15m

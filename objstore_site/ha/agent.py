@@ -7,6 +7,7 @@ find the primary and Redis through it. It starts no server itself.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import ssl
 from functools import lru_cache
@@ -18,7 +19,8 @@ from msgspec.structs import replace
 
 from core import clock
 from core.errors import InvalidRequest
-from objstore_site.ha import certificates, etcd, guards
+from core.observability import metrics
+from objstore_site.ha import certificates, etcd, guards, overview
 from objstore_site.ha.coordinator import Coordinator, Situation
 from objstore_site.ha.database import DatabaseState, LocalDatabase
 from objstore_site.ha.etcd import Entry, Etcd, EtcdError
@@ -78,6 +80,7 @@ class Agent:
             has_quorum=self._keys is not None,
             has_etcd_data=(self.site.etcd_data(self.roster) / "member").is_dir(),
             is_paused=self.site.paused_file.exists(),
+            is_failover_paused=self._is_failover_paused,
             standbys=state.standbys,
             oldest_wal_lsn=state.oldest_wal_lsn,
             hears=tuple(self.peers.fresh()) if self.host.is_member else (),
@@ -214,6 +217,11 @@ class Agent:
     def _leader(self) -> str:
         return (self._keys or {}).get(etcd.LEADER, Entry(b"", 0)).value.decode()
 
+    @property
+    def _is_failover_paused(self) -> bool:
+        settings = (self._keys or {}).get(etcd.PATRONI_CONFIG, Entry(b"", 0)).value
+        return bool(json.loads(settings or b"{}").get("pause"))
+
     def _reports(self) -> dict[str, Report]:
         """Of the running hosts that belong to this epoch, this one included."""
         reports = self.peers.fresh() | {self.profile.name: self.report()}
@@ -243,12 +251,15 @@ class Agent:
             primary=name,
             redis=self.relay.target.name if self.relay.target else "",
             standbys=tuple(one for one in standbys if self.roster.find(one.name)),
+            is_failover_paused=any(report.is_failover_paused for report in reports.values()),
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:
             site.record_time("primary-seen")
             if site.name in {name, *(one.name for one in standbys if one.is_streaming)}:
                 site.record_time("current")
+        overview.measure(view)
+        metrics.write(site.home.run / "metrics", "agent")
 
     def _require_coordinator(self) -> None:
         if not self.is_coordinator:

@@ -34,6 +34,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     has_quorum: bool = False
     has_etcd_data: bool = False
     is_paused: bool = False
+    # Whether `patronictl pause` is in force.
+    is_failover_paused: bool = False
     # Only from members: the hosts that they have fresh reports of.
     hears: tuple[str, ...] = ()
     # Only from the primary.
@@ -57,6 +59,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     primary: str
     redis: str
     standbys: tuple[Standby, ...]
+    is_failover_paused: bool = False
 
 
 def agent_url(profile: Profile) -> str:

@@ -19,11 +19,12 @@ from kms import control
 from kms.models import KmsKey
 from objstore_django import statements
 from objstore_site.backups import findings as backup_findings
-from objstore_site.hosts import redundancy, shared_settings, sharing
+from objstore_site.hosts import redundancy, service, shared_settings, sharing
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
 from storage_nodes.cluster.registration import cluster_key
+from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import keyfile, system_disk
 from storage_nodes.node.host import this_host
@@ -60,7 +61,7 @@ def _database(config: Config) -> Iterator[Finding]:
     if executor.migration_plan(executor.loader.graph.leaf_nodes()):
         yield Finding("The schema is older than this program.", "Run `objstore prepare_store`.")
         return
-    needed = safety.connections_needed(config) * Node.objects.values("host").distinct().count()
+    needed = safety.connections_needed(config) * current_nodes().values("host").distinct().count()
     if int(statements.one("SHOW max_connections")) < needed:
         yield Finding(
             f"Hosts like this one can open {needed} connections together.",
@@ -186,6 +187,7 @@ def _file_systems(config: Config) -> Iterator[Finding]:
 
 
 _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
+    "members": (service.check_members, "Run `objstore cluster members`."),
     "database": (_database, "Start the store, or correct DATABASE_URL or the setting named."),
     "redis": (_redis, "Start Redis, or correct REDIS_URL."),
     "keys": (_keys, _COPY_KEYS),
@@ -194,6 +196,7 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "nodes": (_nodes, _COPY_KEYS),
     "settings": (shared_settings.check, "Run `objstore cluster settings`."),
     "redundancy": (redundancy.check, "Run `objstore cluster status`."),
+    "service": (service.check_service, "Run `objstore cluster status`."),
     "backups": (backup_findings.check, "Run `objstore backup list`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
     "sharing": (sharing.check, "Run `objstore remote list` and `objstore events list`."),

@@ -1,4 +1,4 @@
-"""`make run-cluster`: three hosts on loopback addresses, set up with the commands that users run."""
+"""`make run-cluster`: three hosts on loopback addresses, set up with the usual commands."""
 
 from __future__ import annotations
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import importlib
+from collections.abc import Hashable, Sequence
 
+from core.config import Config
 from core.wording import counted
+from objstore_site.hosts import membership
 from storage_nodes.policy import StoragePolicy
 
 
-def describe_durability(policy: StoragePolicy, devices: Sequence[int]) -> str:
+def describe_durability(policy: StoragePolicy, devices: Sequence[Hashable]) -> str:
     """A few lines about new buckets; `devices` has the device number of each drive present."""
     count = len(devices)
     lines = [f"New buckets use {policy.name} on {counted(count, 'drive')}."]
@@ -30,3 +33,15 @@ def describe_durability(policy: StoragePolicy, devices: Sequence[int]) -> str:
     elif file_systems < count:
         lines.append(f"The drives share {file_systems} disks: one failure can take several drives.")
     return "\n".join(lines)
+
+
+def describe_service(config: Config) -> str:
+    """Whether the database survives a host, as of now. Only `cluster status` also judges drives."""
+    if membership.read(config.home) is None and not config.database.url:
+        return "The service stops with this host. Three hosts make it highly available."
+    # By name: only hosts of a cluster need what it loads.
+    overview = importlib.import_module("objstore_site.ha.overview")
+    fails_over, reason = overview.current(config).host_loss()
+    if fails_over is False:
+        reason = f"For now, the service does not survive the loss of a host. {reason}"
+    return f"{reason}\n`objstore cluster status` says what the service and the data survive."

@@ -30,6 +30,7 @@ from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint, RestartNeeded
 from objstore_site.local.drives import remembered_drives, validate_drives
+from objstore_site.local.durability import describe_service
 from objstore_site.local.home import Home
 from objstore_site.local.plan import NODES, Plan
 from objstore_site.local.ports import refuse_taken_ports
@@ -154,6 +155,7 @@ class Runner:
         terminal.step("background", "worker, beat, console and metrics started")
         if membership.has_joined(home.path):
             terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
+            terminal.say(describe_service(self.config))
             return
         found = credentials.read(home.credentials)
         paths = remembered_drives(home.path)
@@ -162,7 +164,7 @@ class Runner:
             found,
             servers=self.servers.described(),
             drives=paths,
-            durability=home.durability.read_text(),
+            durability=f"{home.durability.read_text()}\n{describe_service(self.config)}",
             is_first_start=is_first_start,
         )
         if not paths and (shortage := home.lacks_room(self.config.nodes)):

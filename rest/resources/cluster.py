@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import Any
 
 from drf_spectacular.types import OpenApiTypes
@@ -10,6 +11,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from objects.services.reports import availability
+from objstore_backup import status as backup_status
 from rest.pagination import (
     PageQuery,
     filtered,
@@ -21,6 +24,7 @@ from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
 from storage_nodes.cluster import draining, drives, expansion, space
+from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.cluster.status import drive_line, status
 from storage_nodes.maintenance import checks
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
@@ -94,15 +98,19 @@ class ClusterStatusView(ApiView):
     @extend_schema(responses=OpenApiTypes.OBJECT)
     def get(self, request: Request) -> Response:
         """Fault tolerance, capacity and health, as in `objstore cluster status --json`."""
-        return Response(status())
+        found = status()
+        found["service"] = availability.current(found["stored"]).to_dict()
+        found["backups"] = asdict(backup_status.current())
+        return Response(found)
 
 
 @route("nodes")
 class NodeListView(ApiView):
     @extend_schema(parameters=[PageQuery], responses=page_of(NodeSerializer))
     def get(self, request: Request) -> Response:
-        """List storage nodes."""
-        return paginate(_NODES, NodeSerializer, self.query(PageQuery), "name")
+        """List storage nodes, except those of removed hosts."""
+        nodes = current_nodes().select_related("zone")
+        return paginate(nodes, NodeSerializer, self.query(PageQuery), "name")
 
 
 @route("nodes/<str:node>")

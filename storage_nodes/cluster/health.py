@@ -44,10 +44,13 @@ _RETRY_S = 1.0
 # Between rounds that took longer than their turn.
 _PAUSE_S = 0.05
 
+# A node that is down and has only removed drives is not asked again until it gets a drive.
 _NODES = """
     SELECT n.id, n.name, n.address, coalesce(array_agg(d.id) FILTER (WHERE d.id IS NOT NULL), '{}'),
            coalesce(array_agg(d.uuid::text) FILTER (WHERE d.id IS NOT NULL), '{}'), n.last_seen
       FROM node n LEFT JOIN drive d ON d.node_id = n.id AND d.state NOT IN ('gone', 'removed')
+     WHERE n.state <> 'down'
+        OR (SELECT bool_and(state = 'removed') FROM drive WHERE node_id = n.id) IS NOT TRUE
      GROUP BY n.id ORDER BY n.id
 """
 _SEEN = "SELECT node_seen(%s, %s, %s)"

@@ -21,6 +21,7 @@ from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.redundancy import LOST, redundancy
+from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.cluster.tolerance import Tolerance, tolerance
 from storage_nodes.models import Drive, Node
 from storage_nodes.node.keyfile import load
@@ -43,7 +44,9 @@ def status() -> dict[str, Any]:
     judged = [tolerance(usable, policy(name)) for name in _policies(views)]
     default = policy(judged[0].policy)
     standbys = Standbys(*statements.rows(STANDBYS)[0])
-    drives = list(Drive.objects.select_related("node__zone").order_by("node__name", "path"))
+    nodes = list(current_nodes().select_related("zone").order_by("name"))
+    listed = Drive.objects.filter(node__in=nodes).select_related("node__zone")
+    drives = list(listed.order_by("node__name", "path"))
     measured = survey.measure()
     promise = _promise(judged[0], standbys.confirmed)
     promise = _limited_by_open_packs(promise, tolerance(usable, default.staged()))
@@ -65,7 +68,7 @@ def status() -> dict[str, Any]:
         "observed": _observed(),
         "groups": _groups(views, default),
         "zones": _zones(drives, views),
-        "nodes": [_node(node) for node in Node.objects.select_related("zone").order_by("name")],
+        "nodes": [_node(node) for node in nodes],
         "drives": [drive_line(drive) for drive in drives],
     }
 

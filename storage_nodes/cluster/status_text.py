@@ -1,5 +1,6 @@
 """The status of the cluster as a page for people. Pure: from `cluster.status()` to text."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from core.wording import counted
@@ -8,12 +9,17 @@ from objstore_django.commands import table
 _FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
 
 
-def status_page(found: dict[str, Any]) -> str:
-    """What is promised first, then what it rests on, then who keeps it."""
+def status_page(
+    found: dict[str, Any],
+    service: Sequence[str] = (),
+    tables: Sequence[tuple[str, list[dict[str, Any]]]] = (),
+) -> str:
+    """The page, with the lines and tables that higher layers have about the service."""
     lines = [
         f"Cluster {found['cluster']}",
         "",
         *([_FULL] if found["full"] else []),
+        *([*service, ""] if service else []),
         *_stored(found["segments"], found["stored"]["tolerance"]),
         journal_line(found["stored"]["journal"]),
         *_promise(found),
@@ -21,6 +27,7 @@ def status_page(found: dict[str, Any]) -> str:
         *_feed(found["feed"]),
     ]
     for title, rows in (
+        *tables,
         ("Losses survived, by policy", _policies(found)),
         ("Drive groups", [_readable(group) for group in found["groups"]]),
         ("Zones", [_readable(zone) for zone in found["zones"]]),

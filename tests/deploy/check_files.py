@@ -84,6 +84,8 @@ def test_every_dashboard_query_finds_data(tmp_path):
     empty = {
         one["expr"].replace("$__rate_interval", "1m")
         for panel in panels
+        # Only the agents of a highly available cluster report these.
+        if panel["title"] not in ("Members and the primary", "Standby lag")
         for one in panel["targets"]
     }
 

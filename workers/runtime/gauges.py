@@ -11,6 +11,7 @@ from core.observability import metrics
 from jobs import feed_status, queries
 from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
+from objects.services.reports import availability
 from objects.services.tiers import report as tier_report
 from objstore_backup import status as backup_status
 from objstore_django import statements
@@ -84,6 +85,7 @@ def measure() -> None:
     metrics.jobs_waiting.values = {
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
+    availability.measure()
     backup_status.measure()
     delivery.measure()
     links.measure()

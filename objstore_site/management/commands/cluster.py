@@ -13,7 +13,7 @@ from objects.tiers.registered import remote_names
 from objstore_django.commands import ACTOR, Answer, Options
 from objstore_site.ha import selection
 from objstore_site.ha.site import Site
-from objstore_site.hosts import commands, joining, membership, proxy_config
+from objstore_site.hosts import commands, joining, membership, proxy_config, service
 from objstore_site.local.complaint import Complaint
 from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.management.commands import cluster
@@ -54,6 +54,7 @@ class Command(cluster.Command):
                 default=socket.gethostname(),
                 help="failure domain; default: the host's name",
             )
+        self.verb("members", service.members, "Show the hosts, the primary and standby lag.")
         commands.declare(self)
         proxy_config.declare(self)
 
@@ -62,6 +63,9 @@ class Command(cluster.Command):
             super().handle(*args, **options)
         except (Complaint, OSError) as error:
             raise CommandError(str(error)) from None
+
+    def status(self, options: Options) -> Answer:
+        return service.status(options)
 
     def verify(self, options: Options) -> Answer:
         """The drives, and then the remote tiers."""

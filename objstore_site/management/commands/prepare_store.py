@@ -8,6 +8,7 @@ there already is left alone.
 from __future__ import annotations
 
 import secrets
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -29,6 +30,7 @@ from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
 from storage_nodes.cluster import default_policy
+from storage_nodes.models import Drive
 from storage_nodes.policy import policy
 from tenants import accounts, tokens
 from tenants import credentials as keys
@@ -83,7 +85,7 @@ class Command(BaseCommand):
         shared_settings.synchronize(current, actor=ACTOR)
         if devices is not None:
             home.durability.write_text(
-                describe_durability(policy(default_policy.current()), devices)
+                describe_durability(policy(default_policy.current()), _disks(devices))
             )
         if membership.has_joined(current.home):
             return  # the first host keeps the first key and the admin's password
@@ -174,3 +176,12 @@ def _admin(current: Config, known: dict[str, str]) -> tuple[str, str]:
     user.set_password(password)
     user.save()
     return password, user.password
+
+
+def _disks(own: Sequence[int]) -> Sequence[Hashable]:
+    """The disk of each drive in service: those of all hosts, if there are others."""
+    in_service = Drive.objects.filter(state=Drive.State.ACTIVE)
+    rows = list(in_service.values_list("pk", "node__host", "device"))
+    if membership.read(config().home) is None or len(rows) <= len(own):
+        return own
+    return [(host, -pk if device is None else device) for pk, host, device in rows]
