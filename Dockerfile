@@ -6,9 +6,10 @@ RUN python -m venv .venv
 COPY . /src
 # --build-arg EXTRAS= leaves out llvmlite (180 MB).
 ARG EXTRAS=[fast-md5]
-# py-rattler fetches embedded servers on a bare machine; here PostgreSQL and Redis are images of their own.
+# Backups need PostgreSQL's programs. py-rattler fetches them into .venv/servers, and is not needed afterwards.
 RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
     -c /src/requirements/base.txt -c /src/requirements/test.txt "/src$EXTRAS" \
+ && .venv/bin/python -c "from objstore_site.local import programs; programs.postgresql(None)" \
  && .venv/bin/pip uninstall --yes py-rattler
 
 FROM python:3.12-slim

@@ -90,8 +90,8 @@ chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cut
 cluster-test: venv ## As root: three hosts that are killed, cut off and wiped under load (20 minutes)
 	$(PYTHON) -m tests.hosts $(ARGS)
 
-deploy-check: venv ## Try the files in deploy/; needs Debian's prometheus (with promtool) and pgbackrest
-	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py
+deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
+	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_own_servers.py
 
 clients: $(VENV)/.installed-clients ## Test real clients, including rclone, restic and aws-sdk-js; CLIENTS=full: 5,000 files, 2 GiB
 	-@$(PYTHON) -m tests.clients.installed aws-sdk-js rclone restic

@@ -38,7 +38,14 @@ services:
   postgres:
     image: postgres:16
     restart: unless-stopped
-    command: ["postgres", "-c", "max_connections=2000", "-c", "shared_buffers=256MB"]
+    command:
+      - postgres
+      - --max_connections=2000
+      - --shared_buffers=256MB
+      # Backups need replication connections, and archive WAL only if their slot is bounded.
+      - --hba_file=/etc/pg_hba.conf
+      - --max_slot_wal_keep_size=4GB
+    configs: [{source: pg_hba, target: /etc/pg_hba.conf}]
     environment:
       POSTGRES_USER: objstore
       POSTGRES_DB: objstore
@@ -150,6 +157,10 @@ services:
       OBJSTORE_S3_HOST: gateway
       OBJSTORE_METRICS_PEERS: *peers
     ports: ["127.0.0.1:${OBJSTORE_METRICS_PORT:-9091}:9091"]
+
+configs:
+  pg_hba:
+    file: ./deploy/compose/pg_hba.conf
 
 volumes:
   home:

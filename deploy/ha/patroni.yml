@@ -19,11 +19,14 @@ bootstrap:
     synchronous_mode_strict: true
     # The quorum already decides who has every commit. The default of 1 MB could rule out both.
     maximum_lag_on_failover: 1073741824
+    # Patroni drops the slots that it does not know. This one keeps WAL for objstore's backups.
+    slots: {objstore_backup: {type: physical}}
     postgresql:
       use_pg_rewind: true
       parameters:
         max_connections: 600
         wal_keep_size: 1GB
+        max_slot_wal_keep_size: 4GB
         # The sessions of a host that is cut off hold locks until they end.
         tcp_keepalives_idle: 4
         tcp_keepalives_interval: 2
@@ -45,4 +48,4 @@ postgresql:
   pg_hba:
     - local all all peer
     - host all all all scram-sha-256
-    - host replication replicator all scram-sha-256
+    - host replication replicator,objstore all scram-sha-256

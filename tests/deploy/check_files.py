@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,6 +21,7 @@ from tests.support.regions import create_versioned
 from tests.support.repository import REPOSITORY
 
 DEPLOY = REPOSITORY / "deploy"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 RECOVERY = """
 initdb -D data > /dev/null
 cat >> data/postgresql.conf <<END
@@ -67,6 +69,43 @@ def test_the_chart_renders_valid_settings_and_autoscalers():
                 {one["name"]: one.get("value", "") for one in container["env"]}
             )
             assert not settings.nodes.descriptors
+
+
+def test_the_chart_spreads_every_role_and_limits_its_disruptions():
+    prefix = Path(sys.prefix) / "helm"
+    assert not programs.fetch(prefix, ["kubernetes-helm"])
+    command = [prefix / "bin" / "helm", "template", "s", DEPLOY / "helm" / "objstore"]
+    command += ["--set=image=objstore", "--kube-version=1.30.0"]
+
+    def render(*values):
+        output = subprocess.check_output([*command, *(f"--set={one}" for one in values)])
+        found = defaultdict(dict)
+        for one in yaml.safe_load_all(output):
+            found[one["kind"]][one["metadata"]["name"]] = one["spec"]
+        return found["Deployment"] | found["StatefulSet"], found["PodDisruptionBudget"]
+
+    workloads, budgets = render()
+    assert budgets.keys() == workloads.keys()
+    for name, workload in workloads.items():
+        assert budgets[name]["selector"] == workload["selector"]
+        assert budgets[name]["maxUnavailable"] == 1
+        rules = workload["template"]["spec"]["affinity"]["podAntiAffinity"]
+        for rule in rules["preferredDuringSchedulingIgnoredDuringExecution"]:
+            assert rule["podAffinityTerm"]["labelSelector"] == workload["selector"]
+        assert (REQUIRED in rules) == (name == "s-node")
+
+    workloads, budgets = render(
+        "antiAffinity=none",
+        "roles.gateway.antiAffinity=required",
+        "disruptionBudget.maxUnavailable=25%",
+        "roles.beat.disruptionBudget.enabled=false",
+    )
+    assert REQUIRED in workloads["s-gateway"]["template"]["spec"]["affinity"]["podAntiAffinity"]
+    assert "affinity" not in workloads["s-worker"]["template"]["spec"]
+    assert "s-beat" not in budgets
+    assert [budgets[name]["maxUnavailable"] for name in ("s-worker", "s-node")] == ["25%", 1]
+    refused = subprocess.run([*command, "--set=antiAffinity=yes"], capture_output=True, check=False)
+    assert b"must be preferred, required or none" in refused.stderr
 
 
 def test_the_alerts_are_valid():

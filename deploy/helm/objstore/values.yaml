@@ -17,6 +17,14 @@ nodes:
   storageClassName: null
   resources: {requests: {cpu: 500m, memory: 512Mi}}
 
+# How many pods of each role a voluntary disruption, such as a drained machine, may take at once.
+# Nodes always go one at a time.
+disruptionBudget: {enabled: true, maxUnavailable: 1}
+# Whether the pods of a role run on different machines: preferred, required or none.
+# With `required`, a role needs one machine more than it has pods, for upgrades.
+antiAffinity: preferred
+
+# A role can override `disruptionBudget` and `antiAffinity`.
 # A role has either `replicas` or `autoscaling`. Allow for its maximum in max_connections.
 roles:
   gateway:

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from core.config import settings
-from objstore_site.local import plan
+from objstore_site.local import plan, programs
 from objstore_site.serve import ROLES
 from tests.support.repository import REPOSITORY
 
@@ -81,3 +81,15 @@ def test_compose_and_helm_run_each_pool_and_the_journal_apart():
     for started in (helm, compose):
         workers = [command for command in started if command[:1] == ["worker"]]
         assert sorted(workers) == sorted([plan.STORAGE, plan.EXTERNAL, plan.JOURNAL])
+
+
+def test_the_postgres_container_allows_backups():
+    postgres = COMPOSE["services"]["postgres"]
+    options = dict(option.removeprefix("--").split("=") for option in postgres["command"][1:])
+    [mounted] = postgres["configs"]
+    rules = (REPOSITORY / COMPOSE["configs"][mounted["source"]]["file"]).read_text()
+
+    assert options["hba_file"] == mounted["target"]
+    assert f"host replication {postgres['environment']['POSTGRES_USER']} all scram" in rules
+    assert "max_slot_wal_keep_size" in options
+    assert postgres["image"] == f"postgres:{programs.POSTGRESQL}"

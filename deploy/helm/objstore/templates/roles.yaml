@@ -16,6 +16,22 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9091"}
     spec:
       {{- include "objstore.pod" $ | nindent 6 }}
+      {{- $spread := .antiAffinity | default $.Values.antiAffinity | default "preferred" }}
+      {{- if not (has $spread (list "preferred" "required" "none")) }}
+      {{- fail (printf "antiAffinity must be preferred, required or none, not %v" $spread) }}
+      {{- else if ne $spread "none" }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq $spread "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {{ $labels }}}}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {matchLabels: {{ $labels }}}}
+            {{- end }}
+      {{- end }}
       containers:
         - name: {{ $role }}
           command: [objstore, serve]
@@ -27,6 +43,20 @@ spec:
           readinessProbe: {tcpSocket: {port: {{ . }}}}
           {{- end }}
           {{- include "objstore.container" $ | nindent 10 }}
+{{- $budget := dict "enabled" true "maxUnavailable" 1 }}
+{{- range list $.Values.disruptionBudget .disruptionBudget }}
+{{- range $key, $value := . }}{{ $_ := set $budget $key $value }}{{ end }}
+{{- end }}
+{{- if $budget.enabled }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: {{ $name }}}
+spec:
+  maxUnavailable: {{ toJson $budget.maxUnavailable }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector: {matchLabels: {{ $labels }}}
+{{- end }}
 {{- with .port }}
 ---
 apiVersion: v1

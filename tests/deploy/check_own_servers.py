@@ -1,0 +1,161 @@
+"""`make deploy-check`: docs/how-to/own-servers.md, followed on three hosts in network namespaces."""
+
+import json
+import os
+import re
+import secrets
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+from objstore_site.local import programs
+from tests.support.local_store import SMALL, wait_for
+from tests.support.repository import REPOSITORY
+
+PAGE = (REPOSITORY / "docs" / "how-to" / "own-servers.md").read_text()
+FILL_IN, START, CREATE, INIT, ARCHIVE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+ADDRESSES = {f"HOST{number}": f"10.78.0.{number}" for number in (1, 2, 3)}
+NOBODY = 65534
+OBJSTORE = (
+    f'objstore() {{ {sys.executable} -c "from objstore_site.cli import main; exit(main())" "$@"; }}'
+)
+NGINX = """
+cd "$DATA"
+for kind in client_body proxy fastcgi uwsgi scgi; do paths+="${kind}_temp_path $DATA/$kind; "; done
+echo "pid nginx.pid; events {} http { access_log off; $paths include $DATA/nginx.conf; }" > main.conf
+nginx -p "$DATA" -e nginx.log -c main.conf > /dev/null 2>&1
+"""
+
+
+def ip(command):
+    return subprocess.check_output(["ip", *command.split()], text=True)
+
+
+class Host:
+    def __init__(self, root, number, password, switch):
+        self.name, self.address = f"host{number}", ADDRESSES[f"HOST{number}"]
+        self.data, self.namespace = root / self.name, f"{switch}-{number}"
+        self.data.mkdir()
+        os.chown(self.data, NOBODY, NOBODY)
+        places = [Path(sys.executable), programs.etcd(), programs.redis_server()]
+        self.environment = {
+            **SMALL,
+            **ADDRESSES,
+            "PATH": ":".join([*(str(one.parent) for one in places), os.environ["PATH"]]),
+            "HOME": str(self.data),
+            "OBJSTORE_HOME": str(self.data / "home"),
+            "OBJSTORE_NODES_DESCRIPTORS": "false",
+            "NAME": self.name,
+            "ADDRESS": self.address,
+            "PASSWORD": password,
+            "DATA": str(self.data),
+            "POSTGRES_BIN": str(programs.postgresql(None)),
+        }
+        ip(f"netns add {self.namespace}")
+        ip(f"-n {switch} link add {self.name} type veth peer name eth0 netns {self.namespace}")
+        ip(f"-n {switch} link set {self.name} up master switch")
+        for command in (
+            f"addr add {self.address}/24 dev eth0",
+            "link set eth0 up",
+            "link set lo up",
+        ):
+            ip(f"-n {self.namespace} {command}")
+
+    def run(self, script, *, check=True):
+        user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
+        done = subprocess.run(
+            ["ip", "netns", "exec", self.namespace, *user, "bash", "-ec", f"{OBJSTORE}\n{script}"],
+            cwd=REPOSITORY,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert not (check and done.returncode), done.stdout + done.stderr + self.logs()
+        return "" if done.returncode else done.stdout
+
+    def serve(self, drives=""):
+        self.run(f'(objstore run --s3-host 0.0.0.0 {drives}) > "$DATA/run.log" 2>&1 < /dev/null &')
+        ready = 'grep "is ready" "$DATA/run.log"'
+        wait_for(lambda: self.run(ready, check=False), self.name, within_s=240, tail=self.logs)
+
+    def roles(self):
+        listed = self.run('patronictl -c "$DATA/patroni.yml" list -f json', check=False)
+        return {one["Member"]: one["Role"] for one in json.loads(listed or "[]")}
+
+    def logs(self):
+        return "".join(f"\n{log}\n{log.read_text()[-1200:]}" for log in self.data.glob("*.log"))
+
+    def kill(self):
+        while pids := ip(f"netns pids {self.namespace}").split():
+            for pid in pids:
+                with suppress(ProcessLookupError):
+                    os.kill(int(pid), signal.SIGKILL)
+
+
+@pytest.fixture
+def hosts():
+    assert os.geteuid() == 0, "Network namespaces need root."
+    switch, password = f"objstore-{secrets.token_hex(3)}", secrets.token_hex(24)
+    with ExitStack() as stack:
+        root = Path(tempfile.mkdtemp(prefix="objstore-test-"))
+        stack.callback(shutil.rmtree, root, ignore_errors=True)
+        root.chmod(0o755)
+        ip(f"netns add {switch}")
+        stack.callback(ip, f"netns delete {switch}")
+        ip(f"-n {switch} link add switch up type bridge")
+        made = []
+        for number in (1, 2, 3):
+            made.append(Host(root, number, password, switch))
+            stack.callback(ip, f"netns delete {made[-1].namespace}")
+            stack.callback(made[-1].kill)
+        yield made
+
+
+def wait_for_standbys(host):
+    wanted = ["Leader", "Quorum Standby", "Quorum Standby"]
+    wait_for(
+        lambda: sorted(host.roles().values()) == wanted, "standbys", within_s=180, tail=host.logs
+    )
+
+
+def test_the_page_gives_a_cluster_that_survives_its_primary(hosts):
+    first, *others = hosts
+    for host in hosts:
+        host.run(f'{FILL_IN}\n{START}\nmkdir "$DATA/disk1" "$DATA/disk2"')
+    wait_for_standbys(first)
+    others[0].run(CREATE)
+    first.run(INIT)
+    drives = '"$DATA/disk1" "$DATA/disk2"'
+    first.serve(drives)
+    for host in others:
+        token = first.run("objstore cluster token").strip()
+        host.run(f'objstore cluster join {token} --zone "$NAME" {drives}')
+        host.serve()
+    first.run("objstore backup create")
+    first.run(ARCHIVE)
+    wait_for_standbys(first)
+    status = json.loads(first.run("objstore cluster status --json"))
+    assert (status["service"]["mode"], status["backups"]["state"]) == ("external", "ok")
+
+    roles = first.roles()
+    [primary] = [host for host in hosts if roles[host.name] == "Leader"]
+    proxy = next(host for host in hosts if host is not primary)
+    proxy.run(NGINX)
+    keys = json.loads((first.data / "home" / "credentials.json").read_text())
+    aws = (
+        f"AWS_ACCESS_KEY_ID={keys['access_key']} AWS_SECRET_ACCESS_KEY={keys['secret_key']}"
+        " aws --region us-east-1 --endpoint-url http://127.0.0.1:8080 s3"
+    )
+    proxy.run(f"{aws} mb s3://photos; echo before | {aws} cp - s3://photos/before")
+    primary.kill()
+    write = f"echo after | {aws} cp - s3://photos/after; echo done"
+    wait_for(lambda: proxy.run(write, check=False), "a write", within_s=180, tail=proxy.logs)
+    assert proxy.run(f"{aws} cp s3://photos/before -") == "before\n"
