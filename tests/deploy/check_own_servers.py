@@ -1,4 +1,4 @@
-"""`make deploy-check`: docs/how-to/own-servers.md, followed on three hosts in network namespaces."""
+"""`make deploy-check`: docs/how-to/own-servers.md, followed in three network namespaces."""
 
 import json
 import os
@@ -23,7 +23,7 @@ FILL_IN, START, CREATE, INIT, ARCHIVE = re.findall(r"```sh\n(.*?)```", PAGE, re.
 ADDRESSES = {f"HOST{number}": f"10.78.0.{number}" for number in (1, 2, 3)}
 NOBODY = 65534
 OBJSTORE = (
-    f'objstore() {{ {sys.executable} -c "from objstore_site.cli import main; exit(main())" "$@"; }}'
+    f'objstore() {{ {sys.executable} -c "import objstore_site.cli as c; exit(c.main())" "$@"; }}'
 )
 NGINX = """
 cd "$DATA"
