@@ -56,7 +56,11 @@ TABLES = (
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),
     Table("zone", "place"),
-    Table("node", "place", ignore=("host", "state", "last_seen", "key_fingerprint")),
+    Table(
+        "node",
+        "place",
+        ignore=("host", "state", "last_seen", "key_fingerprint", "restarting_until"),
+    ),
     Table(
         "drive",
         "place",

@@ -58,6 +58,9 @@ class Node(models.Model):
     key_fingerprint = models.TextField(db_default="", editable=False)
     state = models.TextField(choices=State.choices, db_default="up")
     last_seen = models.DateTimeField(null=True)
+    restarting_until = models.DateTimeField(
+        null=True, editable=False, help_text="It counts as down until then, or until it starts"
+    )
 
     class Meta:
         db_table = "node"

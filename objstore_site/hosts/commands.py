@@ -5,8 +5,10 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import time
 from dataclasses import replace
 
+from django.core.management import call_command
 from django.core.management.base import CommandError
 
 from core.config import config
@@ -16,8 +18,12 @@ from objstore_site.backups.cluster import DAMAGE_FOUND, FromBackup
 from objstore_site.ha import conversion, members, recovery
 from objstore_site.ha.site import Site
 from objstore_site.hosts import membership, network, removal, shared_settings
+from storage_nodes.cluster import restarts
 from storage_nodes.models import Drive
 from tenants import audit
+
+# Gateways read the nodes' states once a second.
+_GATEWAYS_NOTICE_S = 3.0
 
 
 def declare(command: NounCommand) -> None:
@@ -31,6 +37,11 @@ def declare(command: NounCommand) -> None:
     command.verb(
         "set-address", _set_address, "Change this host's address, from its next start."
     ).add_argument("address", help="an IP address or a host name")
+    command.verb(
+        "prepare-restart",
+        _prepare_restart,
+        "Migrate the database, and have all gateways stop using this host's drives.",
+    )
     settings = command.verb("settings", _settings, "Show or change the remembered settings.")
     settings.add_argument("assignments", nargs="*", metavar="KEY=VALUE")
     settings.add_argument("--unset", action="append", default=[], metavar="KEY")
@@ -96,6 +107,16 @@ def _remove_host(options: Options) -> Answer:
     if options["json"]:
         return {"host": name, "drives": removed}
     return f"{name} is removed, with its drives. `objstore cluster status` shows any repairs."
+
+
+def _prepare_restart(options: Options) -> Answer:
+    if (host := membership.read(config().home)) is None:
+        raise CommandError("This host belongs to no cluster.")
+    call_command("migrate", interactive=False, verbosity=0, skip_checks=True)
+    restarts.announce(Site(config(), host).profile.nodes, actor=ACTOR)
+    time.sleep(_GATEWAYS_NOTICE_S)
+    minutes = restarts.NOTICE.total_seconds() / 60
+    return f"Restart `objstore run` on this host within {minutes:.0f} minutes."
 
 
 def _set_address(options: Options) -> Answer:

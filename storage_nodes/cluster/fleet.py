@@ -9,7 +9,7 @@ from typing import Protocol
 from uuid import UUID
 
 from core import clock
-from core.errors import DriveFull
+from core.errors import DriveFull, NodeUnreachable
 from storage_nodes.cluster.placement import Candidate
 from storage_nodes.stores.base import ShardStore
 
@@ -53,11 +53,18 @@ class Avoided:
 
     def full(self) -> set[int]:
         """The drives that failed for lack of space."""
+        return self._failed_with(DriveFull.code)
+
+    def unreachable(self) -> set[int]:
+        """The drives that failed because their node did not answer."""
+        return self._failed_with(NodeUnreachable.code)
+
+    def _failed_with(self, code: str) -> set[int]:
         now = clock.monotonic()
         return {
             drive_id
             for drive_id, why in self._why.items()
-            if why.startswith(DriveFull.code) and self._until[drive_id] > now
+            if why.startswith(code) and self._until[drive_id] > now
         }
 
     def filter(self, drives: Sequence[Candidate], wanted: int) -> Sequence[Candidate]:

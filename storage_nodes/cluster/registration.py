@@ -185,7 +185,10 @@ def _node_row(zone: str, name: str, address: str, socket: Path | None) -> Node:
         "key_fingerprint": cluster_key().fingerprint,
         # A node is used from its registration on; health corrects this within seconds.
         "state": Node.State.UP,
+        "restarting_until": None,
     }
+    if Node.objects.filter(name=name, restarting_until__isnull=False).exists():
+        del said["state"]  # it stays down until it answers
     node, _ = Node.objects.update_or_create(
         name=name, defaults=said, create_defaults={"id": names.new_id(), **said}
     )

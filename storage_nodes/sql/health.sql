@@ -5,7 +5,9 @@
 CREATE OR REPLACE FUNCTION node_seen(the_node uuid, the_host text, seen jsonb) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    UPDATE node SET state = 'up', host = the_host, last_seen = now() WHERE id = the_node;
+    UPDATE node SET state = CASE WHEN restarting_until > now() THEN 'down' ELSE 'up' END,
+                    host = the_host, last_seen = now()
+     WHERE id = the_node;
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,

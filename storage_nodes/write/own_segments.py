@@ -145,8 +145,11 @@ class OwnSegments:
                 log.warning("the lease of segment %s was not renewed: %s", segment_id, why)
 
     def _place(self, code: StoragePolicy, segment_id: UUID) -> list[int]:
-        drives = self._avoided.filter(in_group(self._fleet.healthy(), code), code.width)
-        return place(drives, code, segment_id)
+        drives = in_group(self._fleet.healthy(), code)
+        if code.layout == "coded" and (unreachable := self._avoided.unreachable()):
+            # If too few remain, the body is stored as copies.
+            drives = [drive for drive in drives if drive.id not in unreachable]
+        return place(self._avoided.filter(drives, code.width), code, segment_id)
 
     async def _begin_coded(
         self, segment_id: UUID, code: StoragePolicy, drives: list[int], size: int | None

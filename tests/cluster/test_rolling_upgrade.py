@@ -82,8 +82,9 @@ def test_no_request_fails(old_release):
         for host in (third, second, first):
 
             def upgrade(host=host):
-                host.stop()
                 run_from(host, REPOSITORY)
+                host.manage("cluster", "prepare-restart")
+                host.stop()
                 host.start()
 
             load.during(upgrade, [other for other in hosts if other is not host])

@@ -9,8 +9,10 @@ import pytest
 from django.core.management import CommandError
 
 from core import config as configuration
-from core.errors import ConfigurationError
+from core.errors import ConfigurationError, InvalidRequest
 from core.names import new_id
+from objstore_django import statements
+from storage_nodes.cluster import restarts
 from storage_nodes.cluster.registration import Registered, register_node
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.models import Drive, Node, Zone
@@ -208,3 +210,23 @@ def test_a_drive_of_another_cluster_is_refused(tmp_path: Path) -> None:
     format_drive(tmp_path / "node-1" / "drive-0", UUID(int=1))
     with pytest.raises(ConfigurationError, match="another cluster"):
         register(tmp_path)
+
+
+def test_a_node_that_is_about_to_restart_is_down_until_it_has_started_and_answers(tmp_path):
+    def state_after_an_answer():
+        statements.rows("SELECT node_seen(%s, 'host', '[]')", first.node)
+        return Node.objects.get(pk=first.node).state
+
+    first = register(tmp_path)
+    with pytest.raises(InvalidRequest, match="No other host"):
+        restarts.announce(["node-1"], actor="test")
+    register(tmp_path, "node-2")
+
+    restarts.announce(["node-1"], actor="test")
+
+    assert state_after_an_answer() == "down"
+    with pytest.raises(InvalidRequest, match="one host at a time"):
+        restarts.announce(["node-2"], actor="test")
+    register(tmp_path)
+    assert Node.objects.get(pk=first.node).state == "down"
+    assert state_after_an_answer() == "up"

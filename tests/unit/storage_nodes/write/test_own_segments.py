@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from core import clock
-from core.errors import NotEnoughDrives
+from core.errors import NodeUnreachable, NotEnoughDrives, StoreError
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.write.own_segments import FORGOTTEN_S
@@ -79,6 +79,20 @@ async def test_with_too_few_drives_the_body_is_staged_as_copies() -> None:
         content = parse_record(space[: record_length(record.length)], record.segment_id, 0)
         assert bytes(content) == BODY[: record.length]
     assert sum(each.length for each in stored) == 3_000_000
+
+
+async def test_after_a_host_has_failed_the_next_body_is_staged_as_copies() -> None:
+    bench = BodyBench(drives=6)
+    for drive in (1, 2):
+        bench.fleet.stores[drive].failing = NodeUnreachable(why="refused")
+    with pytest.raises(StoreError):
+        await bench.write(BODY[:1000])
+
+    (stored,) = await bench.write(BODY[:1000])
+
+    row = bench.row(stored)
+    assert row.layout == "replicated"
+    assert not {0, 1, 2} & set(row.drives)
 
 
 async def test_a_replicated_policy_is_written_as_its_copies() -> None:
