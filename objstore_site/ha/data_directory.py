@@ -65,17 +65,18 @@ def carry_over(site: Site, from_epoch: int) -> None:
 def prepare(site: Site, roster: Roster) -> None:
     """Before etcd and Patroni start. The anchor brings its database; others are cloned from it."""
     is_anchor = roster.anchor == site.name
-    if epoch(site) != roster.epoch:
+    # A roster has no revision until its database has run for the first time.
+    if is_anchor and roster.revision and not has_database(site):
+        raise Complaint(
+            f"The database in {site.home.database} is missing, and no standby can take over by"
+            " itself. Run `objstore cluster recover`."
+        )
+    if epoch(site) != roster.epoch or (is_anchor and not has_database(site)):
         if is_anchor:
             _found(site)
         else:
             set_aside(site)
         assign(site, roster.epoch)
-    elif is_anchor and not has_database(site):
-        raise Complaint(
-            f"The database in {site.home.database} is missing, and no standby can take over by"
-            " itself. Run `objstore cluster recover`."
-        )
     make_ready_to_start(site)
 
 

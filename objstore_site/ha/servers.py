@@ -297,7 +297,8 @@ class ClusterServers:
             data_directory.make_ready_to_start(self.site)
         child.start()
         assert child.process is not None
-        replace_quickly(self.site.home.run / f"{child.name}.pid", b"%d\n" % child.process.pid)
+        with suppress(OSError):  # a full disk must not make the runner lose track of it
+            replace_quickly(self.site.home.run / f"{child.name}.pid", b"%d\n" % child.process.pid)
 
     def _end(self, name: str) -> None:
         if (child := self._children.pop(name, None)) is not None:
