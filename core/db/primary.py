@@ -8,6 +8,8 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
+from core.db.failover import RETRY_EVERY_S
+
 Connection = psycopg.AsyncConnection[tuple[Any, ...]]
 
 
@@ -32,22 +34,26 @@ async def connect_to_first(conninfos: list[str]) -> Connection:
     """The first connection that succeeds; `target_session_attrs` makes standbys fail.
 
     libpq tries hosts in turn, so one that is cut off would cost every new connection a time-out.
+    While such a host is silent, those that failed are tried again, since one may be promoted.
     """
-    attempts = [
-        asyncio.create_task(psycopg.AsyncConnection.connect(each, autocommit=True))
-        for each in conninfos
-    ]
+    failures: dict[str, str] = {}
+
+    async def connect(conninfo: str) -> Connection:
+        while True:
+            try:
+                return await psycopg.AsyncConnection.connect(conninfo, autocommit=True)
+            except psycopg.OperationalError as error:
+                failures[conninfo] = str(error)
+            if failures.keys() >= set(conninfos):
+                raise psycopg.OperationalError("\n".join(failures.values()))
+            await asyncio.sleep(RETRY_EVERY_S)
+
+    attempts = [asyncio.create_task(connect(each)) for each in conninfos]
     chosen: Connection | None = None
     try:
-        failures = []
-        for attempt in asyncio.as_completed(attempts):
-            try:
-                chosen = await attempt
-            except psycopg.OperationalError as error:
-                failures.append(str(error))
-            else:
-                return chosen
-        raise psycopg.OperationalError("\n".join(failures))
+        done, _ = await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
+        chosen = min(done, key=lambda task: task.exception() is not None).result()
+        return chosen
     finally:
         for task in attempts:
             if task.cancel() or task.cancelled() or task.exception():

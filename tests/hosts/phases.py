@@ -120,7 +120,11 @@ class Campaign:
 
         def survives():
             stored = self.primary.manage_json("cluster", "status")["stored"]
-            return stored["tolerance"]["nodes"] and stored["journal"]["nodes"]
+            counts = [(stored[part] or {}).get("nodes") for part in ("tolerance", "journal")]
+            if not all(counts):
+                say(f"  the data and the journal survive {counts} hosts; waiting")
+                time.sleep(5)
+            return all(counts)
 
         began = time.monotonic()
         wait_for(survives, "the data to survive a host", within_s=600, tail=self.cluster.log_tail)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 from core import config as configuration
 from objstore_site.addresses import django_database
@@ -56,3 +57,12 @@ def test_the_server_ends_an_idle_transaction_of_django_as_well() -> None:
         "work_mem=64MB",
         "synchronous_commit=on",
     ]
+
+
+def test_a_cluster_resends_lost_jobs_sooner_unless_the_delay_is_set():
+    name = "OBJSTORE_JOBS_SWEEP_AFTER_S"
+    single = Servers(database_url="postgresql://", redis_url="redis://")
+    clustered = replace(single, database_hosts_file="hosts")
+    assert name not in single.failover_settings(SimpleNamespace(explicit=set()))
+    assert clustered.failover_settings(SimpleNamespace(explicit=set()))[name] == "10"
+    assert name not in clustered.failover_settings(SimpleNamespace(explicit={name}))

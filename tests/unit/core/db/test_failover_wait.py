@@ -1,7 +1,10 @@
 """Connections wait for the database that the hosts file will name, but not for ever."""
 
 import asyncio
+import socket
 from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
@@ -9,6 +12,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from core.config import config
 from core.db import failover
 from core.db.pools import MISC, Lanes
+from core.db.primary import connect_to_first
 from core.errors import DatabaseUnavailable
 
 
@@ -27,6 +31,23 @@ async def test_a_statement_waits_for_the_next_primary(database, hosts_file):
     hosts_file.write_text(make_conninfo(host=conninfo_to_dict(database)["host"]))
     assert await asking == [(1,)]
     await lanes.close()
+
+
+async def test_a_silent_host_does_not_delay_finding_the_next_primary(database):
+    # A socket's path must be short.
+    with socket.create_server(("127.0.0.1", 0)) as silent, TemporaryDirectory() as folder:
+        port, promoted = silent.getsockname()[1], Path(folder) / "promoted"
+        conninfos = [
+            make_conninfo(database, host="127.0.0.1", port=port, connect_timeout=3600),
+            make_conninfo(database, host=str(promoted)),
+        ]
+        connecting = asyncio.create_task(connect_to_first(conninfos))
+        done, _ = await asyncio.wait([connecting], timeout=2 * failover.RETRY_EVERY_S)
+        assert not done
+        promoted.symlink_to(conninfo_to_dict(database)["host"])
+        connection = await connecting
+    assert connection.info.host == str(promoted)
+    await connection.close()
 
 
 async def test_it_fails_once_the_wait_is_over(database, hosts_file):
