@@ -140,8 +140,9 @@ class Members:
             yield Problem("Patroni is paused, so the database does not fail over.", fix)
         for host in self.members:
             if fault := self._fault(host):
-                remove = f"Start it, or run `objstore cluster remove-host {host.name}`."
-                yield Problem(fault, _SEE_LOGS if host.is_up else remove)
+                remove = f", or run `objstore cluster remove-host {host.name}`"
+                start = f"Start it{remove if self.primary else ''}."
+                yield Problem(fault, _SEE_LOGS if host.is_up else start)
             elif (host.lag_s or 0) > MAX_LAG_S:
                 text = f"The standby on {host.name} is {host.lag_s:.0f} s behind."
                 yield Problem(text, "Check its disk, its load and the network.")

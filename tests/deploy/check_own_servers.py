@@ -28,7 +28,8 @@ OBJSTORE = (
 NGINX = """
 cd "$DATA"
 for kind in client_body proxy fastcgi uwsgi scgi; do paths+="${kind}_temp_path $DATA/$kind; "; done
-echo "pid nginx.pid; events {} http { access_log off; $paths include $DATA/nginx.conf; }" > main.conf
+http="access_log off; $paths include $DATA/nginx.conf;"
+echo "pid nginx.pid; events {} http { $http }" > main.conf
 nginx -p "$DATA" -e nginx.log -c main.conf > /dev/null 2>&1
 """
 

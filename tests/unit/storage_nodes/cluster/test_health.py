@@ -347,3 +347,23 @@ def test_the_loop_survives_what_goes_wrong_and_ends_when_told(
         loop.join(60)
 
     assert not loop.is_alive()
+
+
+async def test_a_removed_hosts_node_is_not_asked_until_it_has_a_drive_again(
+    shared, rows, monkeypatch
+):
+    async with watching(shared, rows) as health:
+        make_silent_node(rows)
+        asked, ask = [], health._ask
+        monkeypatch.setattr(health, "_ask", lambda node: asked.append(node.name) or ask(node))
+        rows.execute("update node set state = 'down' where name = 'silent'")
+        rows.execute("update drive set state = 'removed' where path = '/'")
+        await health.round()
+        assert len(asked) == 1
+
+        rows.execute(
+            "insert into drive (uuid, node_id, path) values (%s, %s, '/new')",
+            (UUID(int=2), UUID(int=1)),
+        )
+        await health.round()
+        assert "silent" in asked
