@@ -15,12 +15,14 @@ def status_page(
     tables: Sequence[tuple[str, list[dict[str, Any]]]] = (),
 ) -> str:
     """The page, with the lines and tables that higher layers have about the service."""
+    stored = _stored(found["segments"], found["stored"]["tolerance"])
+    service = [*service, ""] if service else []
     lines = [
         f"Cluster {found['cluster']}",
         "",
         *([_FULL] if found["full"] else []),
-        *([*service, ""] if service else []),
-        *_stored(found["segments"], found["stored"]["tolerance"]),
+        # Unreadable data is more urgent than anything about the service.
+        *(stored + service if found["segments"]["unreadable"] else service + stored),
         journal_line(found["stored"]["journal"]),
         *_promise(found),
         *_contents(found),

@@ -18,6 +18,8 @@ from objstore_site.ha.reports import Report, Standby, View, view_file
 from objstore_site.ha.roster import Host, Profile, Role, Roster
 from objstore_site.hosts import membership, service
 from objstore_site.local.durability import describe_service
+from objstore_site.local.home import Home
+from objstore_site.local.postgres import EmbeddedPostgres
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Drive, Node
 from tests.support.clusters import store_coded
@@ -211,3 +213,15 @@ def test_the_nodes_of_a_removed_host_are_not_listed(three_zones):
     assert [one["name"] for one in found["nodes"]] == ["node-1", "node-2"]
     assert {one["node"] for one in found["drives"]} == {"node-1", "node-2"}
     assert len(found["zones"]) == 2
+
+
+def test_a_single_store_is_told_from_an_own_database_by_its_socket(tmp_path):
+    home, config = Home(tmp_path), configuration.config()
+    home.database.mkdir()
+    embedded = EmbeddedPostgres(home.database, home.sockets() / "postgresql", log=tmp_path / "log")
+
+    def mode(url):
+        database = dataclasses.replace(config.database, url=url)
+        return overview.current(dataclasses.replace(config, home=tmp_path, database=database)).mode
+
+    assert (mode(embedded.url()), mode("postgresql://127.0.0.1/own")) == ("single", "external")
