@@ -38,16 +38,16 @@ def run(root, options):
     histories = Histories(
         gateways, writers=options.writers, pause_s=options.pause, seed=options.seed
     )
+    campaign = Campaign(cluster, probe, histories, options)
     try:
-        campaign = Campaign(cluster, probe, histories, options)
         for name in options.only or PHASES:
             say(f"Phase {name}")
             PHASES[name](campaign)
     finally:
+        print(campaign.summary())
         probe.stop()
         histories.stop()
         histories.save(root / "histories.jsonl")
-    print(campaign.summary())
     outcomes = Counter(one.outcome for history in histories.by_key.values() for _, one in history)
     say(f"Checking {len(probe.acknowledged)} acknowledged writes of {probe.sent} probes")
     say(f"Checking the histories of {len(histories.by_key)} keys: {dict(outcomes)}")
