@@ -19,7 +19,8 @@ def authority_pem(host: Membership) -> str:
 
 def host_pem(host: Membership) -> str:
     """A new private key and its certificate, for use as a server and as a client."""
-    return tls.server_pem(_secret(host), host.address)
+    # etcd logs a warning for each request whose certificate has a common name.
+    return tls.server_pem(_secret(host), host.address, "O=objstore member")
 
 
 def server_context(host: Membership) -> ssl.SSLContext:

@@ -253,7 +253,7 @@ class Runner:
         """A host of a cluster waits for the others without a limit, and may start `background`."""
         deadline = monotonic() + READY_WITHIN_S
         said = 0
-        while reason := _unready(self.config, timeout_s=2 if self.cluster else 10):
+        while reason := _unready(self.config, timeout_s=6 if self.cluster else 10):
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             if self.cluster is None and monotonic() > deadline:

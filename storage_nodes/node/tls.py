@@ -32,7 +32,7 @@ def authority_pem(secret: bytes) -> str:
     return _authority(current, signer=current)
 
 
-def server_pem(secret: bytes, address: str) -> str:
+def server_pem(secret: bytes, address: str, subject: str = "CN=objstore host") -> str:
     """A new private key and its certificate for a host name, or an IPv4 or IPv6 address.
 
     After a rotation, each authority follows, signed by its predecessor. A client that recorded an
@@ -42,7 +42,7 @@ def server_pem(secret: bytes, address: str) -> str:
     key = ec.generate_private_key(ec.SECP256R1())
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     used = [one.secret for one in latest(secret).used[-_MAX_CHAIN:]][::-1]
-    own = _issue(used[0], x509.Name.from_rfc4514_string("CN=objstore host"), key, names)
+    own = _issue(used[0], x509.Name.from_rfc4514_string(subject), key, names)
     return private + own + "".join(_authority(new, signer=old) for new, old in pairwise(used))
 
 
