@@ -170,6 +170,7 @@ class Agent:
             own=self.report(),
             reports=self._reports(),
             patroni_config=keys.get(etcd.PATRONI_CONFIG, Entry(b"", 0)).value,
+            sync_state=keys.get(etcd.SYNC, Entry(b"", 0)).value,
             knows_who_is_up=monotonic() - self._started_at > _LISTEN_FIRST_S,
         )
         wanted = replace(await self._coordinator.step(now), postgres_major=self.site.postgres_major)
@@ -193,7 +194,7 @@ class Agent:
         voters = self.site.located(self.roster).voters
         self._etcd.use([one.address for one in sorted(voters, key=lambda one: one != self.host)])
         try:
-            keys = await self._etcd.read(etcd.LEADER, etcd.PATRONI_CONFIG, etcd.ROSTER)
+            keys = await self._etcd.read(etcd.LEADER, etcd.PATRONI_CONFIG, etcd.SYNC, etcd.ROSTER)
             if etcd.ROSTER in keys:
                 stored = msgspec.json.decode(keys[etcd.ROSTER].value, type=Roster)
                 self.adopt(stored)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -77,3 +78,12 @@ def primary_of(roster: Roster, reports: dict[str, Report]) -> Host | None:
         if report.is_primary and has_lease and report.roster.epoch == roster.epoch:
             return roster.find(name)
     return None
+
+
+def offers_drives(host: Profile) -> bool:
+    """Whether its node port takes connections."""
+    try:
+        socket.create_connection((host.address, host.node_port), 2).close()
+    except OSError:
+        return False
+    return True

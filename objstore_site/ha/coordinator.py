@@ -34,6 +34,7 @@ class Situation:
     own: Report
     reports: Mapping[str, Report]
     patroni_config: bytes
+    sync_state: bytes
     # Whether this agent has listened for long enough to say that a host is down.
     knows_who_is_up: bool
 
@@ -105,9 +106,11 @@ class Coordinator:
         if len(roster.voters) < MEMBERS:
             return roster
         if roster.anchor:
-            if _is_synchronous(now):
+            if not _is_synchronous(now):
+                await self._configure(synchronous_settings(is_on=True))
+            # Until the primary has written this, Patroni would promote any standby.
+            elif json.loads(now.sync_state or b"{}").get("leader") == primary:
                 return replace(roster, anchor="")
-            await self._configure(synchronous_settings(is_on=True))
         elif retiree := selection.retiree(roster, now.streaming, primary):
             await self.leave_etcd(retiree)
             return roster.with_host(retiree.name, role=Role.CLIENT, etcd_id="")

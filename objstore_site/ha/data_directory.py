@@ -6,7 +6,9 @@ epoch is set aside, never deleted.
 
 from __future__ import annotations
 
+import json
 import shutil
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -18,6 +20,8 @@ from objstore_site.ha.site import Site
 from objstore_site.local import privileges
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
+
+_REPLACING = "replacing"
 
 
 def epoch(site: Site) -> int | None:
@@ -37,7 +41,7 @@ def has_database(site: Site) -> bool:
     return (site.home.database / "PG_VERSION").exists()
 
 
-def set_aside(site: Site) -> Path | None:
+def set_aside(site: Site, name: Path | None = None) -> Path | None:
     """Rename the data directory, if it holds anything, and return its new name."""
     data = site.home.database
     if not data.is_dir():
@@ -46,7 +50,69 @@ def set_aside(site: Site) -> Path | None:
         with suppress(OSError):  # it may be a mount point
             data.rmdir()
         return None
-    return data.rename(data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}"))
+    return data.rename(name or _dated(data))
+
+
+def _dated(data: Path) -> Path:
+    return data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}")
+
+
+def has_copy(site: Site, of_epoch: int) -> bool:
+    """Whether this host has that epoch's database, even if a recovery was killed here."""
+    if record := _replacement(site):
+        former, former_epoch = record
+        if former is None or former.exists():
+            return former is not None and former_epoch == of_epoch
+    # `carry_over` comes just before the next epoch is announced.
+    return epoch(site) in (of_epoch, of_epoch + 1) and has_database(site)
+
+
+def replace_database(site: Site, fill: Callable[[], None]) -> Path | None:
+    """Have `fill` make a new data directory, and return the former one's new name.
+
+    A failure puts the former one back. After a kill, `undo_replacement` does.
+    """
+    data = site.home.database
+    former = _dated(data) if data.is_dir() and any(data.iterdir()) else None
+    site.directory.mkdir(mode=0o711, exist_ok=True)
+    record = {"former": former and former.name, "epoch": epoch(site)}
+    replace_durably(site.directory / _REPLACING, json.dumps(record) + "\n")
+    set_aside(site, former)
+    assign(site, None)
+    try:
+        fill()
+    except BaseException:
+        discard(site)
+        undo_replacement(site)
+        raise
+    # Emptied durably, so that a power cut cannot bring the record back.
+    replace_durably(site.directory / _REPLACING, "")
+    return former
+
+
+def undo_replacement(site: Site) -> None:
+    """Set aside a data directory that `replace_database` did not finish, and restore the former."""
+    if (record := _replacement(site)) is None:
+        return
+    former, former_epoch = record
+    is_away = former is not None and former.exists()
+    if former is None or is_away or epoch(site) != former_epoch:
+        EmbeddedPostgres(site.home.database, site.postgres_sockets).stop()
+        set_aside(site)
+    assign(site, former_epoch)
+    if former is not None and is_away:
+        former.rename(site.home.database)
+    replace_durably(site.directory / _REPLACING, "")
+
+
+def _replacement(site: Site) -> tuple[Path | None, int | None] | None:
+    try:
+        record = json.loads((site.directory / _REPLACING).read_text() or "null")
+    except FileNotFoundError:
+        return None
+    if record is None:
+        return None
+    return record["former"] and site.home.database.with_name(record["former"]), record["epoch"]
 
 
 def discard(site: Site) -> None:
@@ -64,6 +130,7 @@ def carry_over(site: Site, from_epoch: int) -> None:
 
 def prepare(site: Site, roster: Roster) -> None:
     """Before etcd and Patroni start. The anchor brings its database; others are cloned from it."""
+    undo_replacement(site)
     is_anchor = roster.anchor == site.name
     # A roster has no revision until its database has run for the first time.
     if is_anchor and roster.revision and not has_database(site):

@@ -14,6 +14,8 @@ from objstore_site.hosts.network import bracketed
 
 PREFIX = "/service/objstore/"
 LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"
+# Which standbys have every commit.
+SYNC = f"{PREFIX}sync"
 # Outside Patroni's own prefix, whose changes wake it.
 ROSTER = "/objstore/roster"
 _TIMEOUT = aiohttp.ClientTimeout(total=1.5)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from objstore_site.local import ports, programs
 from objstore_site.local.postgres import TUNING, USER
 
 ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT = 2379, 2380, 8008
+HA_PORTS = (ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT)
 BACKUP_SLOT = "objstore_backup"
 # Patroni takes these only from the cluster-wide configuration.
 _SHARED_PARAMETERS = ("wal_level", "max_wal_senders", "max_worker_processes", "max_connections")
@@ -46,7 +48,7 @@ def obstacle(site: Site, roster: Roster) -> str:
     Fetches their programs, which may take a minute.
     """
     runs_redis = not site.has_own_redis
-    needed = [ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT]
+    needed = list(HA_PORTS)
     try:
         programs.etcd()
         programs.postgresql(roster.postgres_major)
@@ -57,6 +59,11 @@ def obstacle(site: Site, roster: Roster) -> str:
         return str(error)
     if not site.own_entry(roster).is_member:
         needed += [POSTGRES_PORT, REDIS_PORT] if runs_redis else [POSTGRES_PORT]
+    return taken_port(address, needed)
+
+
+def taken_port(address: str, needed: Iterable[int]) -> str:
+    """A sentence about the first of these ports that cannot be used; empty if all can."""
     for port in needed:
         if why := ports.why_not(address, port):
             return f"Port {port} on {address} cannot be used: {why}."

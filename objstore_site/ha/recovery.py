@@ -7,7 +7,7 @@ and become members again as usual. A failure leaves the old epoch as it was.
 
 from __future__ import annotations
 
-import socket
+import fcntl
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -21,7 +21,7 @@ from core.config import environment
 from core.errors import InvalidRequest
 from objstore_imports.isolation import python_command
 from objstore_site.ha import data_directory, members
-from objstore_site.ha.client import Agents, primary_of
+from objstore_site.ha.client import Agents, offers_drives, primary_of
 from objstore_site.ha.reports import Report
 from objstore_site.ha.roster import Host, Profile, Role, Roster
 from objstore_site.ha.site import Site
@@ -75,7 +75,7 @@ class Survey:
         return [
             f"{scheme}://{bracketed(host.address)}:{host.node_port}"
             for host in self.others
-            if not only_serving or _offers_drives(host)
+            if not only_serving or offers_drives(host)
         ]
 
     @property
@@ -107,26 +107,65 @@ class Survey:
 
     def best_source(self) -> str:
         """This host's own copy of the database if it is current, and otherwise the journal."""
-        site = self.site
+        is_current = self._is_current(self.site.recorded_time("current"))
+        return STANDBY if is_current and self.has_own_copy else JOURNAL
+
+    def objection(self) -> str:
+        """Why a recovery on this host would lose more than necessary; empty if it would not."""
+        site, roster = self.site, self.roster
+        others = {
+            name: report
+            for name, report in self.reports.items()
+            if name != site.name and report.roster.epoch == roster.epoch
+        }
+        if roster.anchor in others:
+            return f"{roster.anchor} has the database and is running. See the logs there."
+        if roster.anchor == site.name and not roster.is_ha and data_directory.has_database(site):
+            return "This host still has the database. Start `objstore run`."
+        left = [one.name for one in roster.voters if one.name in others]
+        if self.has_own_copy and site.own_entry(roster).role is Role.VOTER:
+            left.append(site.name)
+        if not roster.anchor and 2 * len(left) > len(roster.voters):
+            return (
+                f"The members {', '.join(left)} are a majority. While they run, they choose a"
+                " primary that has every commit; see logs/patroni.log if they do not."
+            )
+        if self.best_source() == JOURNAL:
+            for host in roster.members:
+                if host.name in others and self._is_current(others[host.name].current_at):
+                    return f"{host.name} has a current copy of the database. Run this there."
+        return ""
+
+    def _is_current(self, current_at: float) -> bool:
         seen_at = max(
-            site.recorded_time("primary-seen"),
+            self.site.recorded_time("primary-seen"),
             *(report.primary_seen_at for report in self.reports.values()),
             1.0 + _STANDBY_MARGIN_S,
         )
-        is_current = site.recorded_time("current") > seen_at - _STANDBY_MARGIN_S
-        return STANDBY if is_current and self.has_own_copy else JOURNAL
+        return current_at > seen_at - _STANDBY_MARGIN_S
 
     @property
     def has_own_copy(self) -> bool:
-        is_of_this_epoch = data_directory.epoch(self.site) == self.roster.epoch
-        return is_of_this_epoch and data_directory.has_database(self.site)
+        return data_directory.has_copy(self.site, self.roster.epoch)
 
 
 def recover(survey: Survey, source: Source | None, say: Callable[[str], None]) -> Roster:
     """Without a `source`, this host's own copy of the database becomes the primary."""
+    survey.site.directory.mkdir(mode=0o711, exist_ok=True)
+    with (survey.site.directory / "recovery.lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise InvalidRequest("A recovery is already running on this host.") from None
+        return _recover(survey, source, say)
+
+
+def _recover(survey: Survey, source: Source | None, say: Callable[[str], None]) -> Roster:
     site, agents = survey.site, Agents(survey.site)
     if source is None and not survey.has_own_copy:
         raise InvalidRequest("This host has no copy of the database.")
+    if (busy := survey.roster.recovering) != site.name and busy in survey.reports:
+        raise InvalidRequest(f"A recovery has begun on {busy}. If it was killed, run it there.")
     if site.name not in survey.reports:
         site.home.prepare()
         site.home.lock()
@@ -139,12 +178,19 @@ def recover(survey: Survey, source: Source | None, say: Callable[[str], None]) -
     try:
         _announce(survey, agents, paused)
         say("Waiting for the hosts to pause.")
-        nodes = _wait_until_paused(survey, agents, needs_drives=source is not None)
-        if source is not None:
-            _build(site, source, nodes, say)
+        nodes = _wait_until_paused(survey, agents, paused, needs_drives=source is not None)
+        data_directory.undo_replacement(site)
+        if source and (
+            former := data_directory.replace_database(site, lambda: source(site, nodes))
+        ):
+            say(f"This host's former database is kept in {former}.")
         outcome = _next_epoch(site, outcome)
     finally:
-        _announce(survey, agents, outcome)
+        # Another host's recovery may have won every host, and must not be disturbed then.
+        answers = agents.survey(survey.others)[1].values()
+        is_anothers = answers and all(_is_superseded(paused, one.roster) for one in answers)
+        if outcome.epoch > paused.epoch or not is_anothers:
+            _announce(survey, agents, outcome)
     if source is None:
         say("This host's copy of the database is the primary now.")
     return outcome
@@ -174,6 +220,8 @@ def from_journal(options: Sequence[str]) -> Source:
 def require_lost_database(site: Site) -> None:
     """Before `objstore rebuild` fills this home's data directory in a highly available cluster."""
     is_anchor = site.stored_roster().anchor == site.name
+    if is_anchor:
+        data_directory.undo_replacement(site)
     if not is_anchor or (
         data_directory.epoch(site) is not None and data_directory.has_database(site)
     ):
@@ -203,15 +251,28 @@ def _announce(survey: Survey, agents: Agents, roster: Roster) -> None:
         with suppress(InvalidRequest):
             agents.call(report.profile, "adopt", roster)
     # The agent may be restarting, and writes no older roster than this.
-    survey.site.store_roster(roster)
+    if roster.is_newer_than(survey.site.stored_roster()):
+        survey.site.store_roster(roster)
 
 
-def _wait_until_paused(survey: Survey, agents: Agents, *, needs_drives: bool) -> list[str]:
+def _is_superseded(paused: Roster, found: Roster) -> bool:
+    """Whether a host that has `found` will never take on this pause."""
+    return found != paused and not paused.is_newer_than(found)
+
+
+def _wait_until_paused(
+    survey: Survey, agents: Agents, paused: Roster, *, needs_drives: bool
+) -> list[str]:
+    """Every host must have this very pause, so of two recoveries at most one goes on."""
+
     def is_paused(name: str) -> bool:
-        report = agents.survey(survey.others)[1].get(name)
-        if report is None or not report.is_paused:
+        reports = agents.survey(survey.others)[1]
+        if any(_is_superseded(paused, one.roster) for one in reports.values()):
+            raise InvalidRequest("Another recovery began at the same time, so this one has ended.")
+        report = reports.get(name)
+        if report is None or not report.is_paused or report.roster != paused:
             return False
-        return name == survey.site.name or not needs_drives or _offers_drives(report.profile)
+        return name == survey.site.name or not needs_drives or offers_drives(report.profile)
 
     try:
         for name in survey.reports:
@@ -219,29 +280,6 @@ def _wait_until_paused(survey: Survey, agents: Agents, *, needs_drives: bool) ->
     except NotInTime as error:
         raise InvalidRequest(f"The recovery {error} to pause. See the logs there.") from None
     return survey.node_urls()
-
-
-def _offers_drives(host: Profile) -> bool:
-    try:
-        socket.create_connection((host.address, host.node_port), 2).close()
-    except OSError:
-        return False
-    return True
-
-
-def _build(site: Site, source: Source, nodes: Sequence[str], say: Callable[[str], None]) -> None:
-    former_epoch, former = data_directory.epoch(site), data_directory.set_aside(site)
-    data_directory.assign(site, None)
-    try:
-        source(site, nodes)
-    except BaseException:
-        data_directory.discard(site)
-        if former is not None:
-            former.rename(site.home.database)
-        data_directory.assign(site, former_epoch)
-        raise
-    if former is not None:
-        say(f"This host's former database is kept in {former}.")
 
 
 def _next_epoch(site: Site, roster: Roster) -> Roster:

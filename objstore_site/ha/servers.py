@@ -20,6 +20,7 @@ from objstore_site.ha.program import Program
 from objstore_site.ha.reports import View, read_view, view_file
 from objstore_site.ha.roster import Role, Roster
 from objstore_site.ha.site import Site, replace_quickly
+from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
 from objstore_site.local import privileges, programs
 from objstore_site.local.child import Child
 from objstore_site.local.complaint import Complaint, RestartNeeded
@@ -74,6 +75,7 @@ class ClusterServers:
         """Start the agent. `start_again` starts the servers once it has heard from the others."""
         site = self.site
         self._refuse_if_removed()
+        self._refuse_taken_ports()
         site.directory.mkdir(mode=0o711, exist_ok=True)
         view_file(site.config.home).unlink(missing_ok=True)
         site.paused_file.unlink(missing_ok=True)
@@ -167,6 +169,19 @@ class ClusterServers:
                 f"This host, {self.site.name}, was removed from its cluster. To use it again,"
                 " empty its home and its drives, and run `objstore cluster join`."
             )
+
+    def _refuse_taken_ports(self) -> None:
+        """The anchor would wait for itself for ever. Other members are useful without servers."""
+        site = self.site
+        if not self._roster.is_ha or self._roster.anchor != site.name or self.is_paused:
+            return
+        needed = list(members.HA_PORTS)
+        # Patroni adopts a server that outlived the last run.
+        if EmbeddedPostgres(site.home.database, site.postgres_sockets).postmaster() is None:
+            needed.append(POSTGRES_PORT)
+        needed += [] if site.has_own_redis else [REDIS_PORT]
+        if taken := members.taken_port(site.membership.address, needed):
+            raise Complaint(f"{taken} This host runs the cluster's database, which needs it.")
 
     def _follow(self, view: View) -> list[str]:
         roster, host = view.roster, self.site.own_entry(view.roster)

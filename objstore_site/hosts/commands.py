@@ -7,6 +7,7 @@ import os
 import sys
 import time
 from dataclasses import replace
+from datetime import UTC, datetime
 
 from django.core.management import call_command
 from django.core.management.base import CommandError
@@ -143,10 +144,14 @@ def _recover(options: Options) -> Answer:
     if survey.has_database:
         raise CommandError("The cluster's database is running, so there is nothing to recover.")
     chosen = options["source"] or survey.best_source()
+    if (objection := survey.objection()) and not options["source"]:
+        raise CommandError(f"{objection} To recover here all the same, give a source with --from.")
     if not options["yes"]:
-        raise CommandError(
-            f"This would recover the database from the {chosen}, on this host. {survey.precautions}"
-        )
+        plan = [f"This would recover the database from the {chosen}, on this host."]
+        if chosen == recovery.STANDBY and (current_at := survey.site.recorded_time("current")):
+            when = datetime.fromtimestamp(current_at, UTC)
+            plan.append(f"Its copy was last known to be current at {when:%Y-%m-%d %H:%M:%S} UTC.")
+        raise CommandError(" ".join(filter(None, [*plan, objection, survey.precautions])))
     flags = [name for name in ("accept_gaps", "without_keys") if options[name]]
     backup = FromBackup()
     sources: dict[str, recovery.Source | None] = {

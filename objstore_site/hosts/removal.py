@@ -10,7 +10,7 @@ from core.errors import InvalidRequest
 from core.wording import counted
 from jobs.models import Job
 from objstore_site.ha import selection
-from objstore_site.ha.client import Agents, primary_of
+from objstore_site.ha.client import Agents, offers_drives, primary_of
 from objstore_site.ha.reports import Report
 from objstore_site.ha.roster import Host, Roster
 from objstore_site.ha.site import Site
@@ -39,7 +39,10 @@ def remove_host(
     if roster and host:
         _require_dispensable(roster, reports, host)
     used = [drive for node in nodes for drive in draining.drives_of(node)]
-    is_running = host.name in reports if host and host.profile.nodes else _any_is_up(nodes)
+    is_running = _any_is_up(nodes)
+    if host and host.profile.nodes:
+        # Its agent may be restarting, or behind a firewall, while its drives are in use.
+        is_running = host.name in reports or (is_running and offers_drives(host.profile))
     if is_running:
         _drain(used, wait, actor)
     else:

@@ -27,6 +27,7 @@ class World:
         self.running = {"a": profile("a")}
         self.roster = founded_by(self.running["a"], is_ha=True)
         self.primary, self.config, self._ids = "a", {}, count(1)
+        self.is_patroni_stalled = False
         self.etcd = [Member("0", "a", peer_url("a.example"), False)]
 
     async def members(self):
@@ -65,12 +66,14 @@ class World:
             name: Report(profile=one, roster=self.roster, has_etcd_data=True, standbys=standbys)
             for name, one in self.running.items()
         }
+        is_applied = self.config.get("synchronous_mode") and not self.is_patroni_stalled
         wanted = await Coordinator(self, self.configure).step(
             Situation(
                 roster=self.roster,
                 own=reports[self.primary],
                 reports=reports,
                 patroni_config=json.dumps(self.config).encode(),
+                sync_state=json.dumps({"leader": self.primary if is_applied else None}).encode(),
                 knows_who_is_up=True,
             )
         )
@@ -105,6 +108,14 @@ async def test_three_hosts_vote_and_later_ones_are_clients(three):
     three.start(profile("d"))
     assert await three.settle() == {"a": "voter", "b": "voter", "c": "voter", "d": "client"}
     assert (three.config["synchronous_mode"], three.roster.anchor) == ("quorum", "")
+
+
+async def test_no_standby_may_lead_before_the_primary_has_applied_synchronous_mode():
+    world = World()
+    world.is_patroni_stalled = True
+    world.start(profile("b"), profile("c"))
+    await world.settle()
+    assert (world.config["synchronous_mode"], world.roster.anchor) == ("quorum", "a")
 
 
 async def test_a_member_that_is_down_keeps_its_seat(three):

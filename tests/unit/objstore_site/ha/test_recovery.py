@@ -1,0 +1,145 @@
+"""`cluster recover` by mistake, on two hosts at once, and after a kill. Agents are simulated."""
+
+import pytest
+from msgspec.structs import replace
+
+from core.config import Config
+from core.errors import InvalidRequest
+from objstore_site.ha import data_directory, recovery
+from objstore_site.ha.recovery import Survey
+from objstore_site.ha.reports import Report
+from objstore_site.ha.roster import Host, Profile, Role, Roster
+from objstore_site.ha.site import Site
+from objstore_site.hosts import membership
+from objstore_site.hosts.membership import Membership
+
+HOSTS = tuple(
+    Host(
+        profile=Profile(name=name, address=f"127.0.0.{number}"),
+        role=Role.CLIENT if name == "d" else Role.VOTER,
+    )
+    for number, name in enumerate("abcd", 1)
+)
+ROSTER = Roster(is_ha=True, anchor="", revision=9, hosts=HOSTS)
+
+
+class Agents:
+    def __init__(self, names):
+        self.rosters = dict.fromkeys(names, ROSTER)
+
+    def call(self, host, operation, roster):
+        if roster.is_newer_than(self.rosters[host.name]):
+            self.rosters[host.name] = roster
+
+    def survey(self, also=()):
+        return ROSTER, {
+            name: Report(
+                profile=ROSTER.find(name).profile, roster=one, is_paused=bool(one.recovering)
+            )
+            for name, one in self.rosters.items()
+        }
+
+
+@pytest.fixture
+def site(tmp_path):
+    """Host a, with a current copy of the database."""
+    (tmp_path / "keys").mkdir()
+    host = Membership(address="127.0.0.1", zone="a", node="a", password="ab" * 24).for_ha()
+    membership.write(tmp_path, host)
+    site = Site.of(Config.from_env({"OBJSTORE_HOME": str(tmp_path)}))
+    site.store_roster(ROSTER)
+    fill(site, "16")
+    data_directory.assign(site, 0)
+    site.record_time("current")
+    return site
+
+
+@pytest.fixture
+def agents(monkeypatch):
+    found = Agents("ad")
+    monkeypatch.setattr(recovery, "Agents", lambda site: found)
+    monkeypatch.setattr(recovery, "offers_drives", lambda host: True)
+    return found
+
+
+def fill(site, version):
+    site.home.database.mkdir()
+    (site.home.database / "PG_VERSION").write_text(version)
+
+
+def survey(site, running, roster=ROSTER, **fields):
+    reports = {
+        name: Report(profile=roster.find(name).profile, roster=roster, **fields) for name in running
+    }
+    return Survey(site, roster, reports)
+
+
+def test_the_last_member_recovers_without_objection(site):
+    found = survey(site, "ad")
+    assert (found.objection(), found.best_source()) == ("", recovery.STANDBY)
+
+
+@pytest.mark.parametrize("running", ["ab", "b", "bc"])
+def test_a_majority_of_members_is_left_to_fail_over(site, running):
+    assert "are a majority" in survey(site, running).objection()
+
+
+def test_a_primary_that_is_only_slow_to_start_is_not_replaced(site):
+    assert "b has the database" in survey(site, "ab", replace(ROSTER, anchor="b")).objection()
+
+
+def test_another_hosts_current_copy_is_preferred_to_the_journal(site):
+    data_directory.set_aside(site)
+    found = survey(site, "ab", current_at=100.0, primary_seen_at=100.0)
+    assert "b has a current copy" in found.objection()
+
+
+def test_of_two_recoveries_at_once_the_later_leaves_the_other_alone(site, agents):
+    found = survey(site, "ad")
+    rival = replace(ROSTER, recovering="d", revision=ROSTER.revision + 1000)
+    agents.rosters = dict.fromkeys("ad", rival)
+    site.store_roster(rival)
+    with pytest.raises(InvalidRequest, match="Another recovery"):
+        recovery.recover(found, None, print)
+    assert {*agents.rosters.values(), site.stored_roster()} == {rival}
+    with pytest.raises(InvalidRequest, match="has begun on d"):
+        recovery.recover(survey(site, "ad", rival), None, print)
+
+
+def test_a_second_recovery_on_one_host_is_refused(site, agents):
+    def source(site, nodes):
+        with pytest.raises(InvalidRequest, match="already running"):
+            recovery.recover(survey(site, "ad"), source, print)
+        fill(site, "17")
+
+    assert recovery.recover(survey(site, "ad"), source, print).postgres_major == 17
+    assert {one.epoch for one in agents.rosters.values()} == {1}
+
+
+def test_after_a_kill_the_former_database_counts_and_not_the_unfinished_one(
+    site, agents, monkeypatch
+):
+    def killed():
+        fill(site, "17")
+        raise SystemExit
+
+    with monkeypatch.context() as patch, pytest.raises(SystemExit):
+        patch.setattr(data_directory, "discard", lambda site: None)
+        patch.setattr(data_directory, "undo_replacement", lambda site: None)
+        data_directory.replace_database(site, killed)
+
+    assert survey(site, "ad").best_source() == recovery.STANDBY
+    assert recovery.recover(survey(site, "ad"), None, print).postgres_major == 16
+    assert data_directory.epoch(site) == 1
+
+
+def test_a_failed_source_leaves_everything_as_it_was(site, agents):
+    def failing(site, nodes):
+        fill(site, "17")
+        raise InvalidRequest("gaps")
+
+    with pytest.raises(InvalidRequest, match="gaps"):
+        recovery.recover(survey(site, "ad"), failing, print)
+    assert (site.postgres_major, data_directory.epoch(site)) == (16, 0)
+    assert {(one.epoch, one.recovering) for one in agents.rosters.values()} == {(0, "")}
+    assert not list(site.config.home.glob("postgresql.*"))
