@@ -28,6 +28,7 @@ WITHOUT_DATABASE = {
     "init",
     "join",
     "set-address",
+    "settings",
     "recover",
     "members",
     "patronictl",

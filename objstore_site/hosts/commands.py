@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from django.db import OperationalError
 
 from core.config import config
 from jobs.progress_bar import wait_with_progress
@@ -136,7 +137,12 @@ def _settings(options: Options) -> Answer:
     if options["assignments"] or options["unset"]:
         shared_settings.change(config(), options["assignments"], options["unset"], actor=ACTOR)
         _say("A host takes on the change when it starts. Restart the hosts one at a time.")
-    return shared_settings.listing(config())
+    try:
+        return shared_settings.listing(config())
+    except OperationalError:
+        if not (options["assignments"] or options["unset"]):
+            _say("The database is not running, so these are only this host's own settings.")
+        return shared_settings.own_listing(config())
 
 
 def _recover(options: Options) -> Answer:

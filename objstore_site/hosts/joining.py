@@ -20,8 +20,8 @@ from msgspec.structs import replace as replace_fields
 from core.config import Config
 from core.errors import ConfigurationError
 from core.io.files import replace_durably
+from objstore_site.ha import members, urls
 from objstore_site.ha import roster as rosters
-from objstore_site.ha import urls
 from objstore_site.ha.site import Site
 from objstore_site.hosts import membership, network
 from objstore_site.hosts.membership import Membership
@@ -70,6 +70,13 @@ def init(
             rosters.write(config.home, replace_fields(roster, postgres_major=site.postgres_major))
     membership.write(config.home, made)
     return made
+
+
+def ha_obstacle(config: Config, address: str) -> str:
+    """Why a new cluster's first host could not run etcd and Patroni; empty if it could."""
+    if membership.read(config.home) or "DATABASE_URL" in config.explicit:
+        return ""
+    return members.taken_port(network.own_address(address), members.HA_PORTS)
 
 
 def issue_token(config: Config, node_address: str | None) -> str:

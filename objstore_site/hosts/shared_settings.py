@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
 from pathlib import Path
@@ -12,6 +12,7 @@ from django.db import transaction
 from core.config import Config
 from core.errors import InvalidArgument
 from core.settings.sources import normalize_key, unknown_setting
+from core.tls import server_context
 from objstore_django import statements
 from objstore_site.hosts import membership, remembered
 from objstore_site.hosts.findings import Finding
@@ -45,8 +46,7 @@ def synchronize(config: Config, *, actor: str) -> None:
 
 
 def listing(config: Config) -> list[dict[str, str]]:
-    own = remembered.read(config.home).own
-    return [
+    shared = [
         {
             "setting": row.key,
             "value": row.value,
@@ -54,9 +54,15 @@ def listing(config: Config) -> list[dict[str, str]]:
             "set_by": row.host or "command",
         }
         for row in ClusterSetting.objects.order_by("key")
-    ] + [
+    ]
+    return shared + own_listing(config)
+
+
+def own_listing(config: Config) -> list[dict[str, str]]:
+    """This host's settings, which need no database."""
+    return [
         {"setting": key, "value": text, "scope": "host", "set_by": "command"}
-        for key, text in sorted(own.items())
+        for key, text in sorted(remembered.read(config.home).own.items())
     ]
 
 
@@ -73,15 +79,19 @@ def change(config: Config, assignments: Sequence[str], unset: Sequence[str], *, 
             )
         changes[_key(key)] = text.strip()
     known = remembered.read(config.home)
-    with transaction.atomic():
-        _lock()
-        merged = known.own | _stored() | changes
-        wanted = _validated(config, {key: text for key, text in merged.items() if text is not None})
-        for key in filter(remembered.is_shared, changes):
-            if key in wanted:
-                _store(key, wanted[key], actor)
-            else:
-                _delete(key, actor)
+    shared = list(filter(remembered.is_shared, changes))
+    # A host's own settings may be what keeps it, and with it the database, from starting.
+    wanted = _validated(config, known.own | changes)
+    if any(key.startswith("tls.") and text for key, text in changes.items()):
+        server_context(_loaded(config, wanted).tls)
+    if shared:
+        with transaction.atomic():
+            _lock()
+            for key in shared:
+                if key in wanted:
+                    _store(key, wanted[key], actor)
+                else:
+                    _delete(key, actor)
     own = {key: text for key, text in wanted.items() if remembered.is_own(key)}
     remembered.write(config.home, replace(known, own=own))
 
@@ -117,20 +127,24 @@ def _key(text: str) -> str:
     return key
 
 
-def _validated(config: Config, values: dict[str, str]) -> dict[str, str]:
+def _loaded(config: Config, values: Mapping[str, str]) -> Config:
+    names = remembered.variables()
+    variables = {names[key]: text for key, text in values.items()}
+    return Config.from_env({"OBJSTORE_HOME": str(config.home), **variables})
+
+
+def _validated(config: Config, given: Mapping[str, str | None]) -> dict[str, str]:
     """The values with absolute paths. Raises `ConfigurationError` if a host could not start."""
     names = remembered.variables()
-    values = {key: text for key, text in values.items() if key in names}
-    variables = {names[key]: text for key, text in values.items()}
-    loaded = Config.from_env({"OBJSTORE_HOME": str(config.home), **variables})
+    values = {key: text for key, text in given.items() if key in names and text is not None}
+    loaded = _loaded(config, values)
     refuse_unusable_settings(loaded)
     parsed = {key: attrgetter(key)(loaded) for key in values}
     return values | {key: str(path) for key, path in parsed.items() if isinstance(path, Path)}
 
 
 def _parsed(config: Config, key: str, text: str) -> object:
-    variables = {"OBJSTORE_HOME": str(config.home), remembered.variables()[key]: text}
-    return attrgetter(key)(Config.from_env(variables))
+    return attrgetter(key)(_loaded(config, {key: text}))
 
 
 def _stored() -> dict[str, str]:

@@ -101,13 +101,19 @@ class Command(cluster.Command):
         return default_policy.describe()
 
     def init(self, options: Options) -> Answer:
+        obstacle = "" if options["no_ha"] else joining.ha_obstacle(config(), options["address"])
         joining.init(
             config(),
             options["address"],
             options["zone"],
             use_tls=options["tls"],
-            use_ha=not options["no_ha"],
+            use_ha=not (options["no_ha"] or obstacle),
         )
+        if obstacle:
+            self.stderr.write(
+                f"The cluster will not be highly available. {obstacle} Once it is free, run"
+                " `objstore cluster enable-ha`."
+            )
         return "Now start or restart `objstore run`, then get an `objstore cluster token` per host."
 
     def token(self, options: Options) -> Answer:
