@@ -6,6 +6,7 @@ import argparse
 import os
 import sys
 import time
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -134,15 +135,17 @@ def _set_address(options: Options) -> Answer:
 def _settings(options: Options) -> Answer:
     if membership.read(config().home) is None:
         raise CommandError("This host belongs to no cluster. Use flags or a configuration file.")
-    if options["assignments"] or options["unset"]:
-        shared_settings.change(config(), options["assignments"], options["unset"], actor=ACTOR)
+    assignments, unset = options["assignments"], options["unset"]
+    if not config().database.url and (shared := shared_settings.shared_keys(assignments, unset)):
+        raise CommandError(f"{shared[0]} is kept in the database. Start `objstore run` first.")
+    if assignments or unset:
+        shared_settings.change(config(), assignments, unset, actor=ACTOR)
         _say("A host takes on the change when it starts. Restart the hosts one at a time.")
-    try:
-        return shared_settings.listing(config())
-    except OperationalError:
-        if not (options["assignments"] or options["unset"]):
-            _say("The database is not running, so these are only this host's own settings.")
-        return shared_settings.own_listing(config())
+    if config().database.url:
+        with suppress(OperationalError):
+            return shared_settings.listing(config())
+    _say("The database is not running, so these are only this host's own settings.")
+    return shared_settings.own_listing(config())
 
 
 def _recover(options: Options) -> Answer:

@@ -79,7 +79,7 @@ def change(config: Config, assignments: Sequence[str], unset: Sequence[str], *, 
             )
         changes[_key(key)] = text.strip()
     known = remembered.read(config.home)
-    shared = list(filter(remembered.is_shared, changes))
+    shared = shared_keys(assignments, unset)
     # A host's own settings may be what keeps it, and with it the database, from starting.
     wanted = _validated(config, known.own | changes)
     if any(key.startswith("tls.") and text for key, text in changes.items()):
@@ -94,6 +94,12 @@ def change(config: Config, assignments: Sequence[str], unset: Sequence[str], *, 
                     _delete(key, actor)
     own = {key: text for key, text in wanted.items() if remembered.is_own(key)}
     remembered.write(config.home, replace(known, own=own))
+
+
+def shared_keys(assignments: Sequence[str], unset: Sequence[str]) -> list[str]:
+    """Those of a change's keys that are kept in the database."""
+    keys = [_key(text.partition("=")[0]) for text in (*unset, *assignments)]
+    return [key for key in dict.fromkeys(keys) if remembered.is_shared(key)]
 
 
 def check(config: Config) -> Iterator[Finding]:

@@ -75,7 +75,15 @@ def test_a_host_that_disagrees_keeps_its_value_and_is_warned(start):
 
 
 @pytest.mark.parametrize(
-    "bad", ["s3.regoin=x", "s3.port=many", "s3.region", "redis.url=redis://x", "s3.region=a\nb"]
+    "bad",
+    [
+        "s3.regoin=x",
+        "s3.port=many",
+        "s3.region",
+        "redis.url=redis://x",
+        "tls.cert_file=/missing.pem",
+        "s3.region=a\nb",
+    ],
 )
 def test_bad_input_changes_nothing(start, bad):
     host = start("a")
