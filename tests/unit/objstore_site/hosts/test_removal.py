@@ -1,0 +1,28 @@
+"""`cluster remove-host` gives drives up without draining only if the host is really down."""
+
+import socket
+import uuid
+from unittest import mock
+
+import pytest
+
+from objstore_site.ha.roster import Profile, founded_by
+from objstore_site.hosts import removal
+from storage_nodes.models import Node, Zone
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("is_listening", [True, False])
+def test_a_host_whose_agent_is_silent_is_drained_if_its_node_answers(is_listening):
+    zone = Zone.objects.create(name="b")
+    Node.objects.create(id=uuid.uuid4(), name="b", zone=zone, state=Node.State.UP)
+    steps = dict.fromkeys(["Agents", "_drain", "give_up", "_end_membership"], mock.DEFAULT)
+    with socket.socket() as node, mock.patch.multiple(removal, **steps) as mocks:
+        node.bind(("127.0.0.1", 0))
+        if is_listening:
+            node.listen()
+        host = Profile(name="b", address="127.0.0.1", nodes=("b",), node_port=node.getsockname()[1])
+        roster = founded_by(Profile(name="a", address="127.0.0.2"), is_ha=True).with_profile(host)
+        mocks["Agents"].return_value.survey.return_value = (roster, {})
+        removal.remove_host(mock.Mock(), "b", force=True, wait=print, actor="test")
+    assert (mocks["_drain"].called, mocks["give_up"].called) == (is_listening, not is_listening)
