@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from core.errors import BackupDamaged, BackupError
-from objstore_backup import names, timelines
+from objstore_backup import envelope, names, timelines
 from objstore_backup.destinations.base import Destination
 from objstore_backup.names import WalRange
 from objstore_backup.timelines import Span
@@ -114,16 +114,27 @@ def read(destination: Destination) -> Catalog:
     files = destination.names()
     catalog = Catalog(files, [], {})
     histories: dict[str, list[list[Span]]] = {}
+    unopened: dict[str, BackupError] = {}
     for name in sorted(files):
+        if not (match := names.INFO.fullmatch(name) or names.HISTORY.fullmatch(name)):
+            continue
+        file = None
         try:
-            if names.INFO.fullmatch(name):
-                manifest = msgspec.json.decode(destination.read(name), type=Manifest)
-                catalog.entries.append(Entry(manifest=manifest))
-            elif match := names.HISTORY.fullmatch(name):
-                spans = timelines.parse_history(int(match[2], 16), destination.read(name))
-                histories.setdefault(match[1], []).append(spans)
+            file = destination.get(name)
+            content = envelope.unseal(name, file)
         except BackupDamaged as error:
             catalog.damaged[name] = error.message
+        except BackupError as error:
+            if file is None:
+                raise
+            unopened[match[1]] = error
+        else:
+            if match.re is names.INFO:
+                catalog.entries.append(Entry(manifest=msgspec.json.decode(content, type=Manifest)))
+            else:
+                spans = timelines.parse_history(int(match[2], 16), content)
+                histories.setdefault(match[1], []).append(spans)
+    _require_superseded(unopened, catalog.entries)
     catalog.entries.sort(key=lambda entry: entry.manifest.started)
     ranges = sorted(filter(None, map(WalRange.parse, files)), key=lambda one: one.start)
     tests = sorted(filter(None, map(names.TEST.fullmatch, files)), key=lambda one: int(one[2]))
@@ -143,6 +154,18 @@ def read(destination: Destination) -> Catalog:
 def time_text(at: datetime) -> str:
     """A time in the form that `--to` accepts."""
     return at.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def _require_superseded(unopened: dict[str, BackupError], entries: list[Entry]) -> None:
+    """Files under a master key that was lost are ignored once there is a newer backup.
+
+    Any other file that does not open means that this host's key is wrong or out of date.
+    """
+    newest = max((entry.id for entry in entries), default="")
+    chains = {entry.manifest.chain for entry in entries}
+    for owner, error in unopened.items():
+        if owner > newest or owner in chains:
+            raise error
 
 
 def _follow_wal(entry: Entry, histories: list[list[Span]], ranges: list[WalRange]) -> None:

@@ -56,7 +56,7 @@ def unseal(name: str, file: bytes) -> bytes:
     except BadFormat:
         raise BackupError(
             f"The backup file {name} was encrypted under another master key than"
-            f" {config().crypto.master_key_file}."
+            f" {config().crypto.master_key_file}. Import the newest export of the keys."
         ) from None
     body = file[len(header) : -_CHECKSUM_BYTES]
     try:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from django.db import transaction
 from django.db.models.functions import Now
 
 from core.config import config
+from core.errors import BackupDamaged
 from objstore_backup import catalog as catalogs
-from objstore_backup import names, retention
+from objstore_backup import envelope, names, retention
 from objstore_backup.catalog import Catalog, Entry
 from objstore_backup.destinations.base import Check, Destination
 from objstore_backup.models import Backup, BackupState
@@ -22,7 +25,10 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
     # Before the listing, which then has at least the WAL that this row knows of.
     state = BackupState.load()
     catalog = catalogs.read(destination)
-    if expired := retention.expired(catalog, config().backup, primary.now(), state.chain):
+    expired = retention.expired(catalog, config().backup, primary.now(), state.chain)
+    # The proof that a backup is the last good one may be on a drive that is away.
+    is_proven = any(entry.state == catalogs.VERIFIED for entry in catalog.entries)
+    if expired and (is_proven or not destination.unreachable):
         for name in expired:
             check()
             destination.delete(name)
@@ -49,8 +55,13 @@ def delete_unfinished(destination: Destination) -> None:
     owners = {
         name: match[1] for name in destination.names() if (match := names.OF_BACKUP.fullmatch(name))
     }
-    finished = {owner for name, owner in owners.items() if not name.startswith("base-")}
+    finished = {owner for name, owner in owners.items() if names.TEST.fullmatch(name)}
     finished.update(Backup.objects.values_list("id", flat=True))
+    for name, owner in owners.items():
+        if owner not in finished and names.INFO.fullmatch(name):
+            with suppress(BackupDamaged):  # a kill may have truncated it
+                if envelope.is_intact(name, destination.get(name)):
+                    finished.add(owner)
     for name, owner in owners.items():
         if owner not in finished and not destination.unreachable:
             destination.delete(name)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import math
 import os
 import shutil
 import tempfile
@@ -27,8 +28,9 @@ def require_space(path: Path, size_bytes: int, purpose: str) -> None:
     spare = spare_bytes(path)
     if spare < size_bytes:
         raise BackupError(
-            f"There is not enough space in {path} for {purpose}: it needs {size_bytes >> 20} MiB,"
-            f" and {max(spare, 0) >> 20} MiB are free above the reserve."
+            f"There is not enough space in {path} for {purpose}: it needs"
+            f" {math.ceil(size_bytes / 2**20)} MiB, and {max(spare, 0) >> 20} MiB are free above"
+            " the reserve."
         )
 
 

@@ -69,6 +69,7 @@ def current() -> Status:
 
 def measure() -> None:
     """Set the gauges. An age that does not exist is left out."""
+    BackupState.load()  # starts the clock even if no worker ever runs a backup job
     found = current()
     metrics.backup_overdue.set(int(found.state == OVERDUE))
     metrics.backup_age.values = {} if found.age_s is None else {(): found.age_s}

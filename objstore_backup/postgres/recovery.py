@@ -1,14 +1,13 @@
 """Unpacking a base backup and replaying WAL on it, in a private server with no network.
 
 The server asks for one WAL file at a time through a pipe, so a day of WAL needs no scratch space.
-A file that cannot be read ends the restore; the server would take it for the end of the WAL.
+The server takes damage for the end of the WAL, so that fails a restore that needs what follows.
 """
 
 from __future__ import annotations
 
 import io
 import os
-import re
 import select
 import shutil
 import signal
@@ -26,10 +25,11 @@ import psycopg
 from core import clock
 from core.db.conninfo import Connection
 from core.errors import BackupDamaged, BackupError, BackupToolFailed
-from objstore_backup import names, scratch, timelines
+from objstore_backup import names, scratch
 from objstore_backup.catalog import Entry, time_text
 from objstore_backup.destinations.base import Check, Destination
 from objstore_backup.postgres import data_directory, programs
+from objstore_backup.postgres.wal_files import WalFiles
 
 # For each step: checking the files, replaying one WAL file, shutting down.
 STEP_TIMEOUT_S = 4 * 3600.0
@@ -83,11 +83,13 @@ def recovered(
         except BackupToolFailed as error:
             raise BackupDamaged(error.message) from None
         settings = _SETTINGS | _target(entry, to) | {"fsync": "on" if into else "off"}
-        wal = _WalFiles(destination, entry)
+        wal = WalFiles(destination, entry)
         with (
             data_directory.standalone(data),
-            _server(work, entry, settings, wal.get, check) as connection,
+            _server(work, entry, settings, wal, check) as connection,
         ):
+            if wal.damage and to is None:
+                raise BackupDamaged(wal.damage)
             _require_reached(connection, entry, to)
             yield connection
         if into is not None:
@@ -158,42 +160,12 @@ def _unpack(destination: Destination, entry: Entry, data: Path, check: Check) ->
         raise BackupDamaged(f"The backup cannot be unpacked: {error}.") from None
 
 
-class _WalFiles:
-    """Assembles the files that recovery asks for from the archived ranges."""
-
-    def __init__(self, destination: Destination, entry: Entry) -> None:
-        self._destination = destination
-        self._spans = entry.spans
-        self._size = entry.manifest.segment_bytes
-        self._by_segment: dict[int, list[tuple[names.WalRange, int]]] = {}
-        for one, end in entry.wal:
-            self._by_segment.setdefault(one.start - one.start % self._size, []).append((one, end))
-
-    def get(self, name: str) -> bytes | None:
-        """None if the archive has no such file."""
-        for count, span in enumerate(self._spans, start=1):
-            if name == f"{span.timeline:08X}.history":
-                return timelines.format_history(self._spans[:count])
-        if not re.fullmatch("[0-9A-F]{24}", name):
-            return None
-        timeline, start = timelines.parse_segment_name(name, self._size)
-        # The segment in which a timeline begins has that timeline's name, and its parent's start.
-        begun = [span.timeline for span in self._spans if span.begin < start + self._size]
-        if start not in self._by_segment or timeline != begun[-1]:
-            return None
-        segment = bytearray(self._size)
-        for one, end in self._by_segment[start]:
-            content = self._destination.read(one.name)
-            segment[one.start - start : end - start] = content[: end - one.start]
-        return bytes(segment)
-
-
 @contextmanager
 def _server(
     work: Path,
     entry: Entry,
     settings: dict[str, str],
-    wal_file: Callable[[str], bytes | None],
+    wal: WalFiles,
     check: Check,
 ) -> Iterator[Connection]:
     host, manifest = programs.installation(), entry.manifest
@@ -232,11 +204,12 @@ def _server(
         while not _is_ready(data):
             check()
             if server.poll() is not None:
-                raise BackupDamaged(f"PostgreSQL cannot recover the backup: {_failure(work)}")
+                failure = f"PostgreSQL cannot recover the backup: {_failure(work)}"
+                raise BackupDamaged(f"{wal.damage} {failure}".strip())
             if clock.monotonic() - progressed > STEP_TIMEOUT_S:
                 raise BackupError("PostgreSQL made no progress in recovering the backup.")
             if poller.poll(100):
-                content = wal_file(os.read(request, 256).decode().strip())
+                content = wal.get(os.read(request, 256).decode().strip())
                 if content is not None:
                     scratch.require_space(work, 2 * len(content), "replaying WAL")
                     (work / "next").write_bytes(content)

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable
 
 from core.errors import LeaseLost, StoreError
+from core.io import deadline
 from jobs.step import NotYet
 from objstore_backup.destinations.base import Check
 from workers.runtime import stopping
@@ -27,7 +28,8 @@ def run_round(work: Callable[[Check], None], context: Context) -> None:
             raise NotYet("the worker is stopping", after_s=5.0)
 
     try:
-        work(check)
+        with deadline.cut_short_when(stopping.is_requested):
+            work(check)
     except LeaseLost:
         raise
     except (StoreError, OSError) as error:

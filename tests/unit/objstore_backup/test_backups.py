@@ -182,6 +182,29 @@ def test_an_absent_destination_loses_no_wal_and_a_lost_slot_is_reported_as_a_gap
     assert slots() == 0
 
 
+def test_damaged_wal_stops_only_the_restores_that_need_it(server, place):
+    def truncate_newest():
+        newest = max(place.glob("backups/*/wal-*"), key=lambda file: file.name.split("-")[-2])
+        newest.write_bytes(newest.read_bytes()[:50])
+
+    base_backup.create(go_on)
+    note("first")
+    # As if the archiver were killed while it wrote a file: the next round repeats the range.
+    position = BackupState.load().archived_lsn
+    archiver.archive_new_wal(go_on)
+    truncate_newest()
+    BackupState.change(archived_lsn=position)
+    archiver.archive_new_wal(go_on)
+    intact_until = entries()[0].until
+    note("second")
+    archiver.archive_new_wal(go_on)
+    truncate_newest()
+
+    assert notes_at(intact_until) == ["first"]
+    with pytest.raises(BackupDamaged, match=f"checksum.*--to {catalog.time_text(intact_until)}"):
+        notes_at(None)
+
+
 def test_a_full_disk_releases_the_wal_and_takes_no_backup(server, place):
     base_backup.create(go_on)
     (place / "postgresql").symlink_to(server.data)

@@ -2,82 +2,18 @@
 
 import os
 import shutil
-from dataclasses import replace
-from datetime import UTC, datetime, timedelta
 
-import msgspec
 import pytest
 
-from core.config import config, override
+from core.config import override
 from core.crypto import key_file
 from core.errors import BackupDamaged, BackupError
-from objstore_backup import catalog, envelope, names, retention, timelines
-from objstore_backup.destinations.base import Destination
+from objstore_backup import catalog, envelope, names, timelines
 from objstore_backup.names import WalRange
+from tests.support.backups import CHAIN, Memory, at
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden" / "backup-1"
-START = datetime(2026, 3, 1, tzinfo=UTC)
-CHAIN = "20260301t000000z000001"
-
-
-def at(hours):
-    return START + timedelta(hours=hours)
-
-
-class Memory(Destination):
-    description = "memory"
-
-    def __init__(self):
-        super().__init__()
-        self.files = {}
-
-    def names(self):
-        return set(self.files)
-
-    def put(self, name, file):
-        self.files[name] = file
-
-    def get(self, name):
-        return self.files[name]
-
-    def delete(self, name):
-        del self.files[name]
-
-    def backup(self, hour, *, passed=True, timeline=1):
-        """WAL grows by 100 bytes an hour, and a backup needs 50 of them."""
-        backup_id = names.id_prefix(at(hour)) + "abcdef"
-        manifest = catalog.Manifest(
-            id=backup_id,
-            started=at(hour),
-            finished=at(hour + 0.5),
-            parts=1,
-            size_bytes=4,
-            stored_bytes=self.write(names.part(backup_id, 0), b"data"),
-            postgresql=16,
-            user="objstore",
-            database="objstore",
-            chain=CHAIN,
-            timeline=timeline,
-            start_lsn=hour * 100,
-            end_lsn=hour * 100 + 50,
-            segment_bytes=16 << 20,
-        )
-        self.write(names.info(backup_id), msgspec.json.encode(manifest))
-        if passed is not None:
-            self.write(names.test_result(backup_id, at(hour + 0.6), passed=passed), b"")
-        return backup_id
-
-    def wal(self, *hours, timeline=1):
-        for hour in hours:
-            one = WalRange(CHAIN, timeline, hour * 100, hour * 100 + 100, at(hour + 1), True)
-            self.write(one.name, bytes(100))
-
-    def expire(self, now, **settings):
-        wanted = replace(config().backup, **settings)
-        for name in retention.expired(catalog.read(self), wanted, now, CHAIN):
-            self.delete(name)
-        return [entry.id for entry in catalog.read(self).entries]
 
 
 @pytest.fixture
@@ -126,6 +62,26 @@ def test_a_wrong_or_missing_master_key_is_not_taken_for_damage(kept, tmp_path):
         key_file(other)
         with pytest.raises(BackupError, match="another master key"):
             catalog.read(kept)
+
+
+def test_backups_under_a_lost_master_key_give_way_to_newer_ones(kept, tmp_path):
+    kept.backup(2)
+    key_file(tmp_path / "new.key")
+
+    with override(crypto={"master_key_file": tmp_path / "new.key"}):
+        kept.backup(0)
+        # A newer backup that does not open means that the key is out of date.
+        with pytest.raises(BackupError, match="another master key"):
+            catalog.read(kept)
+        newest = kept.backup(4)
+        kept.wal(*range(5))
+        assert catalog.read(kept).choose().id == newest
+    kept.write(names.history(CHAIN, 1), b"")
+    with (
+        override(crypto={"master_key_file": tmp_path / "new.key"}),
+        pytest.raises(BackupError, match=f"history-{CHAIN}"),
+    ):
+        catalog.read(kept)
 
 
 def test_a_gap_in_the_wal_ends_the_range_of_the_backup_before_it(kept):
