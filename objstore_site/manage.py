@@ -13,6 +13,7 @@ from core.errors import ConfigurationError
 from core.request_context import acting_as
 from core.settings.flags import consume_flags
 from objstore_django.commands import command_context
+from objstore_site.backups import last_run
 from objstore_site.hosts import membership
 from objstore_site.running import reach_running_store
 
@@ -42,6 +43,8 @@ def main() -> None:
     try:
         sys.argv[1:] = consume_flags(sys.argv[1:])
         membership.apply()
+        if sys.argv[1:2] == ["backup"] and membership.read(config().home) is None:
+            last_run.apply()
         if not STOPPED & set(sys.argv[1:2]):
             reach_running_store()
         _refuse_without_store(sys.argv[1:])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -17,10 +18,15 @@ from objstore_backup.catalog import time_text
 from objstore_backup.destinations.opening import find_backups, served_drives
 from objstore_backup.postgres import recovery
 from objstore_django.commands import ACTOR
+from objstore_site.local import privileges
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres
 from storage_nodes.node import keyfile
 
+ACCESS_WARNING = (
+    "Access goes back too: keys, tokens and permissions that were revoked after that time work"
+    " again, and later object locks and legal holds are lifted. Repeat those changes."
+)
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES (%s, 'backup.restore', %s, %s)"
 
 
@@ -36,6 +42,7 @@ class Restored:
     old_data_directory: Path | None = None
     outcome: reconcile.Outcome | None = None
     drives_refused: dict[str, str] = field(default_factory=dict)
+    warning: str = ACCESS_WARNING
 
 
 def open_drives(
@@ -108,6 +115,7 @@ def lock_stopped_home() -> Path:
             " --into DIRECTORY and start your own server there."
         )
     home = Home(current.home)
+    refuse_other_owner(home.database)
     home.prepare()
     home.lock()
     if server := EmbeddedPostgres(home.database, home.sockets() / "postgresql").postmaster():
@@ -117,6 +125,15 @@ def lock_stopped_home() -> Path:
     if data.is_mount():
         raise BackupError(f"{data} is a mount point and cannot be renamed. Pass --into DIRECTORY.")
     return data
+
+
+def refuse_other_owner(path: Path) -> None:
+    """Under sudo, a command would write files that the store's own account cannot read."""
+    if os.geteuid() != 0 or not path.exists() or (owner := path.stat().st_uid) == 0:
+        return
+    account = privileges.server_account()
+    if account is None or owner != account.uid:
+        raise BackupError(f"This store belongs to the user with id {owner}. Run this as that user.")
 
 
 def describe_horizon(result: Restored) -> str:

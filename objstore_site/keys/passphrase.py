@@ -38,6 +38,8 @@ def _prompt(text: str) -> str:
         return getpass.getpass(text)
     except EOFError:
         return ""
+    except KeyboardInterrupt:
+        raise InvalidArgument("Interrupted.") from None
 
 
 def _decode(line: bytes) -> str:

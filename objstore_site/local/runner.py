@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING
 from core.config import Config
 from core.config import config as current_config
 from core.tls import server_context
+from objstore_site.backups import last_run
 from objstore_site.hosts import membership, remembered
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
@@ -97,6 +98,8 @@ class Runner:
         refuse_taken_ports(self.config)
         if given is not None:
             remembered.write(self.home.path, given)
+        else:
+            last_run.record(self.config)
         try:
             self._interruptible = True
             self._start()

@@ -32,6 +32,7 @@ from objstore_site.ha import recovery
 from objstore_site.ha.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
+from objstore_site.running import servers_file
 from storage_nodes.cluster.status_text import size_text
 from tenants import audit
 
@@ -80,6 +81,7 @@ class Command(NounCommand):
     def create(self, options: Options) -> Answer:
         if not config().database.url:
             raise CommandError(f"No store is running in {config().home}. Start it first.")
+        restore.refuse_other_owner(servers_file(config().home))
         entry = base_backup.create(_never_stop)
         audit.record(ACTOR, "backup.create", entry.id)
         if options["json"]:
@@ -124,6 +126,7 @@ class Command(NounCommand):
         return "\n".join([*lines, *problems, "", table(rows) if rows else "There are no backups."])
 
     def verify(self, options: Options) -> Answer:
+        restore.refuse_other_owner(servers_file(config().home))
         is_running = _status(options) is not None
         with _destination(options, is_running=is_running) as destination:
             if not is_running:
@@ -192,7 +195,7 @@ class Command(NounCommand):
         preview = source.preview(survey, _paths(options))
         plan = (
             f"Backup {preview.backup} restores to {time_text(preview.restored_to)}."
-            f" {restore.describe_horizon(preview)}"
+            f" {restore.describe_horizon(preview)} {restore.ACCESS_WARNING}"
         )
         if options["dry_run"]:
             document = {name: value for name, value in asdict(preview).items() if name != "outcome"}
@@ -274,7 +277,7 @@ def _describe(result: restore.Restored) -> str:
     lines = [f"Not a usable drive: {path}: {why}" for path, why in result.drives_refused.items()]
     outcome = result.outcome
     if outcome is None:
-        return "\n".join([*lines, "Nothing was changed."])
+        return "\n".join([*lines, result.warning, "Nothing was changed."])
     lines.append(f"Restored {result.data_directory} to {time_text(result.restored_to)}.")
     if result.old_data_directory:
         lines.append(f"The previous database is kept in {result.old_data_directory}.")
@@ -302,4 +305,6 @@ def _describe(result: restore.Restored) -> str:
         )
     else:
         lines.append("The data of every object was found.")
-    return "\n".join([*lines, "Start the store, then run `objstore cluster verify`."])
+    return "\n".join(
+        [*lines, result.warning, "Start the store, then run `objstore cluster verify`."]
+    )

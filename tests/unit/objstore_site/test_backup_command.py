@@ -1,11 +1,15 @@
 """What `objstore backup restore` accepts and refuses before it touches anything."""
 
+import os
 from argparse import ArgumentTypeError
 from datetime import UTC, datetime
 
 import pytest
 
 from core import clock
+from core.errors import BackupError
+from objstore_site.backups import restore
+from objstore_site.local import privileges
 from objstore_site.management.commands.backup import parse_time
 
 
@@ -31,3 +35,16 @@ def test_a_time_may_be_relative():
 def test_other_times_are_refused(text):
     with pytest.raises(ArgumentTypeError, match="expected a time"):
         parse_time(text)
+
+
+def test_root_is_refused_on_another_users_store(tmp_path, monkeypatch):
+    if os.geteuid() == 0:
+        os.chown(tmp_path, 4242, 4242)
+    owner = tmp_path.stat().st_uid
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(privileges, "server_account", lambda: privileges.Account(uid=owner, gid=0))
+    restore.refuse_other_owner(tmp_path)
+
+    monkeypatch.setattr(privileges, "server_account", lambda: privileges.Account(uid=1, gid=1))
+    with pytest.raises(BackupError, match=f"user with id {owner}"):
+        restore.refuse_other_owner(tmp_path)
