@@ -1,4 +1,4 @@
-"""A whole store is backed up, changed, and restored to a time in between."""
+"""A whole store is backed up, changed, given new keys, and restored to a time in between."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ import shutil
 import psycopg
 import pytest
 
-from tests.s3.accounts import patient_client
+from tests.s3.accounts import client_for, patient_client
+from tests.support.key_rotation import load
 from tests.support.local_store import SMALL, running_store, wait_for
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
@@ -58,6 +59,11 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
         s3.put_object(Bucket="photos", Key="later", Body=b"later")
         for key in ("deleted", "purged"):
             s3.delete_object(Bucket="photos", Key=key)
+        s3.create_bucket(Bucket="keys")
+        access = store.access
+        with load([client_for(access.endpoint, access.access_key, access.secret_key)]):
+            store.manage("keys", "rotate", "master")
+            store.manage("keys", "rotate", "node", "--grace", "12")
         wait_until_trashed(store, deleted)
         wait_until_trashed(store, purged)
         assert "already running" in store.command("backup", "restore").stderr
@@ -69,6 +75,7 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
         assert len(set(zones)) == 2
         for folder in zones[0].glob("*/backups"):
             shutil.rmtree(folder)
+        assert "drives" in (store.home / "backup-destination.json").read_text()
         listed = store.manage_json("backup", "list")["backups"]
         assert [one["id"] for one in listed] == [created["id"]]
 
@@ -79,6 +86,7 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
         assert report["unreadable"] == [
             {"bucket": "photos", "key": key, "version_id": "null"} for key in ("purged", "remote")
         ]
+        assert "revoked after that time work again" in report["warning"]
         assert report["shards_from_trash"] >= 9
         assert os.path.exists(f"{report['old_data_directory']}/PG_VERSION")
         store.start()

@@ -5,8 +5,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -17,37 +15,14 @@ import requests
 from core import clock
 from storage_nodes.node import capability, keyfile, tls
 from tests.s3.accounts import client_for
+from tests.support.key_rotation import BODY, load
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 SETTINGS = {**SMALL, "OBJSTORE_CLUSTER_NODES": "1", "OBJSTORE_CLUSTER_DRIVES": "4"}
-BODY = bytes(range(256)) * 2400
 
 
 def endpoint(store):
     return f"http://127.0.0.1:{store.environment()['OBJSTORE_S3_PORT']}"
-
-
-@contextmanager
-def load(clients):
-    """Clients that never retry write and read encrypted objects; any failure fails the test."""
-    stop = threading.Event()
-
-    def work(client):
-        rounds, key = 0, secrets.token_hex(4)
-        while not stop.wait(0.1):
-            body = BODY[: len(BODY) if rounds % 2 else 999] + key.encode()
-            client.put_object(Bucket="keys", Key=key, Body=body, ServerSideEncryption="AES256")
-            assert client.get_object(Bucket="keys", Key=key)["Body"].read() == body
-            rounds += 1
-        return rounds
-
-    with ThreadPoolExecutor(len(clients)) as threads:
-        running = [threads.submit(work, client) for client in clients]
-        try:
-            yield
-        finally:
-            stop.set()
-        assert all(one.result() > 1 for one in running)
 
 
 def killed_at(store, failpoint, *arguments):
@@ -85,6 +60,7 @@ def two_hosts(tmp_path, *flags):
             second.stop()
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(600)
 def test_two_hosts_rotate_both_keys_without_a_failed_request(tmp_path):
     with two_hosts(tmp_path) as (first, second, login):
