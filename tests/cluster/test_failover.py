@@ -9,6 +9,8 @@ import pytest
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
+
 
 def test_the_first_host_is_killed_and_nothing_is_lost():
     with cluster_of_hosts() as cluster:

@@ -18,6 +18,7 @@ from tests.support.local_store import SMALL, LocalStore, wait_for
 SETTINGS = {name: value for name, value in SMALL.items() if "_PACKING_" not in name}
 SETTINGS["OBJSTORE_NODES_DESCRIPTORS"] = "false"
 extended = pytest.mark.extended
+pytestmark = pytest.mark.timeout(900)
 
 
 class Host(LocalStore):

@@ -215,7 +215,8 @@ async def test_three_drives_thrown_away_are_made_good_without_an_operator(store)
     victims = random.Random(3).sample(list(used), 3)
 
     for (folder,) in ask(store, "SELECT path FROM drive WHERE id = ANY (%s)", victims):
-        shutil.rmtree(folder)
+        # At one moment: the node may add files to a directory that is being deleted.
+        shutil.rmtree(shutil.move(folder, f"{folder}.thrown"), ignore_errors=True)
     during = await objects.through_the_door()
     wait_for(
         lambda: (
