@@ -87,7 +87,7 @@ bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory
 chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
 	$(PYTHON) -m tests.chaos $(ARGS)
 
-cluster-test: venv ## As root: three hosts that are killed, cut off and wiped under load (20 minutes)
+cluster-test: venv ## As root: three hosts that are killed, cut off and wiped under load
 	$(PYTHON) -m tests.hosts $(ARGS)
 
 deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
