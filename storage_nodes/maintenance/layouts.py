@@ -238,6 +238,11 @@ def begin_shard(row: SegmentRow, index: int, drive: int) -> bool:
     )
 
 
+def queue_spread(row: SegmentRow) -> None:
+    """Queue a rebalance of this segment if its shards could be spread more safely."""
+    statements.one("SELECT segment_queue_spread(%s)", row.id)
+
+
 def swap_shard(row: SegmentRow, index: int, *, old: int, new: int, grace_s: float) -> bool:
     """The shard is on `new` from now on; what lies on `old` is retired."""
     return bool(

@@ -67,6 +67,7 @@ BEGIN
         cell_size = the_cell_size, size = the_size, confirmed = NULL, changed = now()
     WHERE id = the_id;
     DELETE FROM segment_shard WHERE segment_id = the_id;
+    PERFORM segment_queue_spread(the_id);
     RETURN true;
 END
 $$;

@@ -48,6 +48,7 @@ BEGIN
         IF it.layout = 'replicated' AND it.storage_policy LIKE 'ec-%' THEN
             PERFORM owe('encode', it.id::text);
         END IF;
+        PERFORM segment_queue_spread(it.id);
     END LOOP;
 END
 $$;
@@ -113,6 +114,7 @@ BEGIN
     IF missing > 0 OR the_confirmed IS NULL THEN
         PERFORM owe('repair', it.id::text);
     END IF;
+    PERFORM segment_queue_spread(it.id);
     RETURN true;
 END
 $$;

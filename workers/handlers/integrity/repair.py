@@ -122,6 +122,9 @@ def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
     if not total and spread(row, here):
         yield Step(done=1)
         yield from repair(str(row.id), None, context)
+    else:
+        # A rebalance passes over degraded segments, and repair takes whichever drives there are.
+        layouts.queue_spread(row)
 
 
 def _doubtful(row: SegmentRow) -> dict[int, str]:

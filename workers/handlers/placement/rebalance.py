@@ -1,18 +1,20 @@
 """Walks all segments and makes the moves that `storage_nodes.cluster.balance` plans.
 
-The health monitor queues a pass whenever the writable drives change.
+The health monitor queues a pass whenever the writable drives change. A segment that is written or
+repaired with too many shards in one place gets a job of its own (`storage_nodes/sql/spread.sql`).
 """
 
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Any
+from uuid import UUID
 
 from core import clock
 from core.config import config
 from jobs.catalogue import LONGEST_WAIT_S, REBALANCE
 from jobs.enqueue import enqueue
-from jobs.step import Step
+from jobs.step import NotYet, Step
 from objstore_django import statements
 from storage_nodes.cluster import balance, draining
 from storage_nodes.cluster.balance import Load, Planner
@@ -43,6 +45,9 @@ SELECT drive, sum(size / {NEEDED})::bigint, sum((size / {NEEDED})::float8 ^ 2)
 @handles(REBALANCE)
 def rebalance(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """One pass. Progress counts segments."""
+    if context.detail.get("segment"):
+        yield from _spread_one(UUID(subject), context)
+        return
     if not context.detail.get("full"):
         # The schedule only queues the one job that moves: two would each fill a new drive.
         enqueue(REBALANCE, detail={"full": True})
@@ -50,8 +55,7 @@ def rebalance(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     here = storage()
     cursor = cursor or _begin(here)
     loads = {int(drive): Load(**load) for drive, load in cursor["loads"].items()}
-    writable = here.writable()
-    planner = Planner({**here.drives, **{one.id: one for one in writable}}, writable, loads)
+    planner = _planner(here, loads)
     limit = RateLimit(config().jobs.move_rate)
     done, failed = cursor["done"], cursor["failed"]
     for row in layouts.walk(cursor["after"], f"{_SETTLED} AND created <= %s", cursor["began"]):
@@ -76,6 +80,23 @@ def rebalance(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     yield Step(done=done, total=done)
 
 
+def _spread_one(segment_id: UUID, context: Context) -> Iterator[Step]:
+    row = layouts.segment(segment_id)
+    if row is None or row.state not in ("sealed", "stored"):
+        return
+    here = storage()
+    outcomes = list(_move_shards(row, _planner(here, {}), here, context))
+    limit = RateLimit(config().jobs.move_rate)
+    yield from limit.after(sum(outcomes) * row.shard_bytes, Step(done=1, total=1))
+    if not all(outcomes) or here.silent():
+        raise NotYet("a drive does not answer", after_s=OPEN_RETRY_AFTER.total_seconds())
+
+
+def _planner(here: Storage, loads: dict[int, Load]) -> Planner:
+    writable = here.writable()
+    return Planner({**here.drives, **{one.id: one for one in writable}}, writable, loads)
+
+
 def _begin(here: Storage) -> dict[str, Any]:
     draining.resume_unfinished()
     held = {drive: (size, squares) for drive, size, squares in statements.rows(_HELD)}
@@ -92,8 +113,7 @@ def _begin(here: Storage) -> dict[str, Any]:
 
 def _has_crowded_open_segments(here: Storage) -> bool:
     """Whether a segment that is still being written will need a move once it is at rest."""
-    writable = here.writable()
-    planner = Planner({**here.drives, **{one.id: one for one in writable}}, writable)
+    planner = _planner(here, {})
     return any(
         set(row.drives) <= planner.drives.keys() and planner.next_move(row)
         for row in layouts.walk(None, "state IN ('open', 'writing')")

@@ -19,7 +19,7 @@ from tests.support.coded import payload_of
 from tests.support.drives import SealedPack
 from tests.support.sparse import coded_packs
 from tests.support.work import perform
-from workers.handlers.integrity import scrub
+from workers.handlers.integrity import repair, scrub
 from workers.handlers.placement import drain, rebalance
 from workers.handlers.segments import collect
 
@@ -52,6 +52,54 @@ def test_a_spread_of_4_4_1_is_reported_and_restored_despite_a_crash(drives):
     failpoints.arm("")
 
     perform(rebalance.rebalance, full=True)
+
+    assert exposure.summary()["tolerance"] == {"drives": 3, "nodes": 1, "zones": 1}
+    assert_intact(drives, pack)
+
+
+def queued_segments():
+    return [job.subject for job in Job.objects.filter(family="rebalance", detail__segment=True)]
+
+
+def test_a_segment_that_was_encoded_without_some_drives_is_spread_by_its_own_job(
+    drives, monkeypatch
+):
+    coded_packs(drives, 1)
+    drives.hide(6, 9, 12)
+    [pack] = coded_packs(drives, 1)
+    assert queued_segments() == [str(pack.id)]
+    drives.show(6, 9, 12)
+    with monkeypatch.context() as patch:
+        for drive in (6, 9, 12):
+            patch.setattr(drives.everything[drive], "is_silent", True)
+        with pytest.raises(NotYet, match="does not answer"):
+            perform(rebalance.rebalance, pack.id, segment=True)
+
+    perform(rebalance.rebalance, pack.id, segment=True)
+
+    assert exposure.summary()["tolerance"] == {"drives": 3, "nodes": 1, "zones": 1}
+    assert_intact(drives, pack)
+
+
+def test_a_crowded_segment_gets_no_job_if_no_other_zone_has_a_drive(drives):
+    drives.hide(6, 9, 12)
+    Drive.objects.filter(pk__in=(6, 9, 12)).update(weight=0)
+    coded_packs(drives, 1)
+    assert not queued_segments()
+
+
+def test_a_repair_that_began_before_a_host_came_back_ends_in_a_rebalance(drives):
+    [pack] = coded_packs(drives, 1)
+    host = (3, 6, 9, 12)
+    drives.lose(*host)
+    with pytest.raises(NotYet, match="1 shard waiting"):
+        perform(repair.repair, pack.id)
+    drives.bring_back(*host)
+    assert not queued_segments()
+    perform(repair.repair, pack.id)
+    assert queued_segments() == [str(pack.id)]
+
+    perform(rebalance.rebalance, pack.id, segment=True)
 
     assert exposure.summary()["tolerance"] == {"drives": 3, "nodes": 1, "zones": 1}
     assert_intact(drives, pack)
