@@ -13,12 +13,12 @@ from collections.abc import Awaitable
 
 from core.config import Config
 from core.db.pools import MISC
+from core.io.incoming import Receive
 from core.observability import metrics
 from core.observability.logs import set_up
+from core.observability.request_log import AccessLog
 from objects.store import Store
 from s3.gateway import Gateway, Scope, Send
-from s3.request.body import Receive
-from s3.worker.access_log import AccessLog
 from tenants.keyring import keyring
 
 log = logging.getLogger("s3.gateway")

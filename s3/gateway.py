@@ -31,10 +31,13 @@ from core.errors import (
     SlowDown,
     StoreError,
 )
+from core.io.incoming import Incoming, Receive, Watch, drain
 from core.io.progress import StallWatchdog
 from core.io.streams import EMPTY, Whole
 from core.observability import metrics
+from core.observability.request_log import AccessLog
 from objects.services.access_logs.delivery import is_logged
+from objects.services.reports.readiness import Readiness
 from objects.store import Store
 from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
@@ -44,14 +47,11 @@ from s3.query import api as query_api
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
 from s3.request import headers as request_headers
 from s3.request import hoisted, target
-from s3.request.body import Incoming, Receive, Watch, drain
 from s3.request.framing import Framing
 from s3.website import endpoint as website
 from s3.wire import Call, Header, Level, Operation, Reply, Stream
 from s3.worker import bucket_log
-from s3.worker.access_log import AccessLog
 from s3.worker.failures import describe_failure
-from s3.worker.health import Readiness
 from s3.worker.write_health import WriteHealth
 
 log = logging.getLogger("s3.gateway")

@@ -1,7 +1,7 @@
 """Bodies: bytes on their way in.
 
 Here: the interface every verb reads from, and the body that is already in memory.
-Not here: where the bytes come from (s3.request.body, s3.request.chunked).
+Not here: where the bytes come from (core.io.incoming, s3.request.chunked).
 """
 
 from __future__ import annotations

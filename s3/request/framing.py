@@ -1,7 +1,7 @@
 """From headers to body: how long it is, how it is framed, what it must hash to.
 
 Here: Content-Length, Transfer-Encoding, the modes of `x-amz-content-sha256`, announced trailers.
-Not here: reading (s3.request.body, s3.request.chunked), authentication (s3.auth.gate).
+Not here: reading (core.io.incoming, s3.request.chunked), authentication (s3.auth.gate).
 
 Called after the gate: only then is the first byte read, which is what answers `Expect`.
 """
@@ -18,19 +18,12 @@ from core.errors import (
     OperationNotImplemented,
 )
 from core.hashing import checksums
+from core.io.incoming import Incoming, Receive, Watch, gathered
 from core.io.streams import EMPTY, Body
 from core.io.unannounced import announced
 from core.signing import sigv4
 from objects.values.validation import check_size
-from s3.request.body import (
-    Hashed,
-    Incoming,
-    Receive,
-    Watch,
-    check_payload,
-    gathered,
-    unwanted,
-)
+from s3.request.body import Hashed, check_payload, unwanted
 from s3.request.chunked import ChunkedBody, Decoder
 from s3.wire import Call
 

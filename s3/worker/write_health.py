@@ -12,7 +12,7 @@ from core.config import config
 from core.db.pools import Lanes
 from core.db.standbys import MAX_WAIT_S, MAX_WAIT_WITH_FAILOVER_S, StandbyWaits
 from core.errors import QuorumNotMet, RequestStalled, StoreError
-from s3.worker.health import Readiness
+from objects.services.reports.readiness import Readiness
 
 log = logging.getLogger(__name__)
 

@@ -13,13 +13,13 @@ from uuid import UUID
 from buckets.values import BucketView
 from core.config import Config
 from core.hashing.checksums import EMPTY_SHA256
+from core.observability.request_log import AccessLog
 from core.signing.sigv4_client import Signer
 from objects.metadata.found import Found, Question
 from objects.rate_limits.limiter import RateLimiter
 from s3.gateway import Gateway
 from s3.matching import match
 from s3.wire import Call, Operation, Reply
-from s3.worker.access_log import AccessLog
 from tenants.access import ALLOW_ALL
 from tenants.policy.parser import compile_policy
 from tenants.principal import Caller

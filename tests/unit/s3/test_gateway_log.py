@@ -11,7 +11,7 @@ import orjson
 import pytest
 
 from core.observability import metrics
-from s3.worker.access_log import AccessLog
+from core.observability.request_log import AccessLog
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, make_client
 

@@ -16,11 +16,11 @@ import pytest
 
 from core.config import Config
 from core.observability import metrics
+from core.observability.request_log import AccessLog
 from core.signing.sigv4_client import Signer
 from s3.gateway import Gateway
 from s3.http import connection
 from s3.wire import Reply
-from s3.worker.access_log import AccessLog
 from tests.support import asgi
 from tests.support.asgi import FakeStore, Handled
 from tests.support.peer import Peer, turns

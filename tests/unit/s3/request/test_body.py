@@ -9,8 +9,9 @@ import pytest
 
 from core.errors import IncompleteBody, RequestTimeout, XAmzContentSHA256Mismatch
 from core.hashing.checksums import EMPTY_SHA256
+from core.io.incoming import Incoming, Watch, drain, gathered
 from core.io.streams import Whole
-from s3.request.body import Hashed, Incoming, Watch, drain, gathered
+from s3.request.body import Hashed
 
 
 def receiving(*pieces: bytes) -> Any:

@@ -9,7 +9,7 @@ import pytest
 
 from core.config import Config
 from core.db.pools import Lanes
-from s3.worker.health import Readiness
+from objects.services.reports.readiness import Readiness
 
 PATIENCE_S = 120.0
 NOWHERE = "redis://127.0.0.1:1/0"

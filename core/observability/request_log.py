@@ -16,12 +16,12 @@ import threading
 from datetime import UTC, datetime
 from functools import lru_cache
 from queue import SimpleQueue
+from typing import Any, Protocol
 
 import orjson
 
 from core import clock
 from core.errors import StoreError
-from s3.wire import Call
 
 _WRITE_EVERY_S = 0.25
 _WRITE_FROM = 512
@@ -31,6 +31,25 @@ _MADE_TOGETHER = 32
 WAITING_BYTES = 4 << 20
 # How long the end of a process waits for its reader: less than a gateway has to stop in.
 _END_WITHIN_S = 5.0
+
+
+class Call(Protocol):
+    """What the log reads of a request. `operation` has a `name`, and `caller` a `key_id`."""
+
+    method: str
+    raw_path: bytes
+    query: dict[str, str]
+    headers: dict[str, str]
+    bytes_in: int
+    bytes_out: int
+    request_id: str
+    peer: str
+
+    @property
+    def operation(self) -> Any: ...
+
+    @property
+    def caller(self) -> Any: ...
 
 
 class AccessLog:
