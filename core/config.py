@@ -279,6 +279,17 @@ class BucketLogs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Select:
+    """S3 Select. Each gateway worker, and the console, has its own pool of query processes."""
+    processes: int = setting("2", "Maximum query processes in a pool. Each runs one query at a time.", kind=text.positive)
+    queue: int = setting("64", "Maximum queries that wait for a process of a pool; further ones get 503 SlowDown.", kind=text.positive)
+    queue_timeout_s: float = setting("120", "How long a query may wait for a process.", kind=text.positive_number)
+    timeout_s: float = setting("600", "How long a query may run, including the time its client takes to read the result.", kind=text.positive_number)
+    memory_bytes: int = setting("512MiB", "Memory limit of a query process.", kind=text.size_within("128MiB", "1TiB"))
+    idle_s: float = setting("30", "How long an unused query process is kept.", kind=text.positive_number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Limits:
     """Request and account limits."""
     put_bytes: int = setting("5GiB", "Largest body of one PUT or part.", kind=text.size_within("1MiB", "5TiB"))
@@ -341,6 +352,7 @@ class Config:
     kms: Kms
     websites: Websites
     bucket_logs: BucketLogs
+    select: Select
     limits: Limits
     logs: Logs
     cluster: Cluster

@@ -30,6 +30,7 @@ from objects.metadata.lookup import Lookups
 from objects.rate_limits.limiter import RateLimiter
 from objects.recent import Recent
 from objects.segments import Segments
+from objstore_select.pool import WorkerPool
 from storage_nodes.segments import Segments as DriveSegments
 from tenants.keyring import keyring
 
@@ -48,7 +49,7 @@ class Store:
 
     __slots__ = (
         "_asking", "_control", "_threads", "access_logs", "commits", "config", "intake",
-        "keyring", "lanes", "limiter", "lookups", "recent", "segments",
+        "keyring", "lanes", "limiter", "lookups", "recent", "segments", "select_workers",
     )  # fmt: skip
 
     def __init__(self, config: Config, lanes: Lanes, segments: Segments) -> None:
@@ -72,6 +73,7 @@ class Store:
         self.keyring = Keyring(lanes, config.kms.timeout_s)
         self.limiter = RateLimiter(config)
         self.recent = Recent(config.caches.bodies)
+        self.select_workers = WorkerPool(config.select)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
         self._control = ThreadPoolExecutor(_CONTROL_THREADS, "control")
         self._asking = ThreadPoolExecutor(_ASKING_THREADS, "asking")
@@ -95,6 +97,7 @@ class Store:
 
     async def close(self) -> None:
         """Answer what was begun, hand over what is open."""
+        await self.select_workers.close()
         await self.access_logs.flush()
         await self.commits.drain()
         await self.lookups.drain()

@@ -17,7 +17,7 @@ from core.io import bridge, progress
 from core.io.streams import PIECE, SMALL, Body
 from core.io.unannounced import announced
 from objects import blocking
-from objects.services.versions.read import Reading
+from objects.segments import Stream
 from objects.store import Store
 from rest.access_log import LoggedRequest
 from rest.views import call
@@ -74,7 +74,7 @@ class PendingUpload(HttpResponse):
 
 
 class Download(StreamingHttpResponse):
-    def __init__(self, reading: Reading, **options: Any) -> None:
+    def __init__(self, reading: Stream, **options: Any) -> None:
         super().__init__(self._pieces(), **options)
         self.reading = reading
 

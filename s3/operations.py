@@ -36,6 +36,7 @@ from s3.handlers import (
     post_object,
     replication,
     restore,
+    select,
     service,
     tagging,
 )
@@ -221,7 +222,7 @@ _OBJECT: tuple[Iterable[Operation], ...] = (
     _row("PutObjectLegalHold", _PUT, "object", "legal-hold", handler=object_lock.put_legal_hold, body="xml", versioned=True),
     _row("GetObjectTorrent", _GET, "object", "torrent", handler=absent.torrent, versioned=True),
     _row("RestoreObject", _POST, "object", "restore", versioned=True, handler=restore.restore_object, body="xml"),
-    _row("SelectObjectContent", _POST, "object", "select&select-type"),
+    _row("SelectObjectContent", _POST, "object", "select&select-type", handler=select.select_object_content, body="xml", versioned=True),
     _row("RenameObject", _PUT, "object", "renameObject"),
     _row("UpdateObjectEncryption", _PUT, "object", "encryption", versioned=True),
     _row("ListObjectAnnotations", _GET, "object", "annotation", versioned=True),

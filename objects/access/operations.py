@@ -106,6 +106,7 @@ def _setting(*needs: Need, keys: frozenset[str] = frozenset()) -> Operation:
 _OBJECTS = {
     "GetObject": _on_version(_GET),
     "HeadObject": _on_version(_GET),
+    "SelectObjectContent": _on_version(_GET),
     "GetObjectAttributes": _on_version(_part_of_version("Get", "Attributes"), _GET),
     "PutObject": Operation(_PUT_NEW, _NEW_OBJECT | _CONDITIONAL, creates_object=True),
     "PostObject": Operation(_PUT_NEW, _NEW_OBJECT, creates_object=True),
@@ -293,7 +294,6 @@ _NOT_SERVED = {
     "WriteGetObjectResponse": Operation((Need("s3-object-lambda:WriteGetObjectResponse"),)),
     "GetPart": Operation((Need("s3:GetObject"),)),
     "GetObjectTorrent": Operation((Need("s3:GetObjectTorrent", "s3:GetObjectVersionTorrent"),)),
-    "SelectObjectContent": Operation((Need("s3:GetObject"),)),
     "RenameObject": Operation((Need("s3express:CreateSession"),)),
     "UpdateObjectEncryption": Operation((Need("s3:UpdateObjectEncryption"),)),
     "ListObjectAnnotations": Operation((Need("s3:ListObjectAnnotations"),)),

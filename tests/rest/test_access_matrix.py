@@ -26,7 +26,7 @@ OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "
 # Optional fields that are sent too, because they select the target or complete the request.
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
 # Starting a batch job needs only the right to list; the job authorizes each key.
-READING_POSTS = {"explain", "presign", "batch"}
+READING_POSTS = {"explain", "presign", "batch", "select"}
 STATE = "SELECT (SELECT count(*) FROM change), (SELECT count(*) FROM audit), count(*) FROM job"
 
 CALLERS = {
@@ -82,6 +82,7 @@ def values(api, versioned):
             ConsoleAccount.objects.create(login=login, user=api.user, role="tenant_user").id
         ),
         "part_number": 1,
+        "input": {"csv": {}},
         "upload_id": api.post("uploads", target | {"total_size": 1}).json()["upload_id"],
         "batch_id": api.post("batch", prefix).json()["id"],
         "job_id": str(new_id()),

@@ -94,11 +94,6 @@ def test_a_torrent_is_never_the_data(raw, s3, bucket) -> None:
     assert raw("GET", f"/{bucket}/a?torrent").status == 405
 
 
-@pytest.mark.parametrize("query", ["select&select-type=2"])
-def test_what_comes_later_is_not_implemented(raw, bucket, query: str) -> None:
-    assert raw("POST", f"/{bucket}/a?{query}").status == 501
-
-
 def test_a_preflight_of_a_presigned_address_is_answered_alike(raw, s3, bucket) -> None:
     address = s3.generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": "a"})
 

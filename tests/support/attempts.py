@@ -140,7 +140,7 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "PutObjectLegalHold": ("s3:PutObjectLegalHold", "s3:PutObjectLegalHold"),
     "GetObjectTorrent": ("s3:GetObjectTorrent", "s3:GetObjectVersionTorrent"),
     "RestoreObject": ("s3:RestoreObject", "s3:RestoreObject"),
-    "SelectObjectContent": ("s3:GetObject",),
+    "SelectObjectContent": ("s3:GetObject", "s3:GetObjectVersion"),
     "RenameObject": ("s3express:CreateSession",),
     "UpdateObjectEncryption": ("s3:UpdateObjectEncryption", "s3:UpdateObjectEncryption"),
     "ListObjectAnnotations": ("s3:ListObjectAnnotations", "s3:ListObjectAnnotations"),
@@ -151,6 +151,11 @@ RIGHTS: dict[str, tuple[str, ...]] = {
 PUBLIC = {"Preflight", "PostObject", "GetReplicationProtocol"}
 
 BODIES = {
+    "SelectObjectContent": (
+        "<SelectObjectContentRequest><Expression>SELECT * FROM S3Object LIMIT 0</Expression>"
+        "<ExpressionType>SQL</ExpressionType><InputSerialization><CSV/></InputSerialization>"
+        "<OutputSerialization><CSV/></OutputSerialization></SelectObjectContentRequest>"
+    ),
     "PutBucketNotificationConfiguration": "<NotificationConfiguration/>",
     "PutBucketVersioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
     "PutBucketRequestPayment": "<RequestPaymentConfiguration><Payer>BucketOwner</Payer>"

@@ -118,9 +118,9 @@ async def find(
 ) -> Readable:
     """The named version, or else the current one. One with SSE-C needs its `customer_key`.
 
-    `operation` may also be HeadObject or GetObjectAttributes.
+    `operation` may also be HeadObject, GetObjectAttributes or SelectObjectContent.
     """
-    assert operation in ("GetObject", "HeadObject", "GetObjectAttributes")
+    assert operation in ("GetObject", "HeadObject", "GetObjectAttributes", "SelectObjectContent")
     parameters = NO_PARAMETERS if version_id is None else Parameters(version_id=version_id)
     found = await authorization.authorize(store, who, operation, bucket, key, parameters)
     selected = existing(found, who, operation, version_id)

@@ -1,0 +1,1 @@
+"""Readers, which turn the bytes of an object into records."""

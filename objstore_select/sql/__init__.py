@@ -1,0 +1,1 @@
+"""The SQL dialect: its grammar, its values, and the compiler that makes closures of a query."""
