@@ -137,7 +137,10 @@ class SelectRequest:
         if self.compression != "NONE":
             return False
         if isinstance(self.input, CsvInput):
-            return not self.input.allow_quoted_record_delimiter
+            # In a run such as "|||", only a scan from the start can tell where "||" begins.
+            mark = self.input.record_delimiter
+            overlaps_itself = any(mark.startswith(mark[at:]) for at in range(1, len(mark)))
+            return not (self.input.allow_quoted_record_delimiter or overlaps_itself)
         return isinstance(self.input, ParquetInput) or self.input.type == "LINES"
 
 

@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import bz2
-import gzip
-import io
 import zlib
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 
 from core import errors
 
@@ -68,30 +65,40 @@ class Source:
             yield piece
 
 
-class _ChunkFile(io.RawIOBase):
-    def __init__(self, chunks: Iterator[bytes]) -> None:
-        self._chunks = chunks
-        self._rest = memoryview(b"")
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        rest = self._rest or memoryview(next(self._chunks, b""))
-        count = min(len(buffer), len(rest))
-        buffer[:count], self._rest = rest[:count], rest[count:]
-        return count
-
-
 def _decompressed(chunks: Iterator[bytes], compression: str) -> Iterator[bytes]:
-    compressed = io.BufferedReader(_ChunkFile(chunks))
-    try:
-        with gzip.open(compressed) if compression == "GZIP" else bz2.open(compressed) as file:
-            while chunk := file.read(CHUNK_BYTES):
+    """Every member, one after the other. `bz2.open` would take a damaged one for the end."""
+    member: _Gzip | bz2.BZ2Decompressor | None = None
+    for data in chunks:
+        while data or (member is not None and not member.needs_input):
+            if member is None:
+                if not (data := data.lstrip(b"\0")):
+                    break  # padding
+                member = _Gzip() if compression == "GZIP" else bz2.BZ2Decompressor()
+            try:
+                chunk, data = member.decompress(data, CHUNK_BYTES), b""
+            except (OSError, zlib.error):
+                raise errors.InvalidCompressionFormat(
+                    f"The object is not {compression} data, or it is damaged."
+                ) from None
+            if member.eof:
+                data, member = member.unused_data, None
+            if chunk:
                 yield chunk
-    except EOFError:
-        raise errors.TruncatedInput(f"The {compression} data ends too early.") from None
-    except (OSError, zlib.error) as error:
-        raise errors.InvalidCompressionFormat(
-            f"The object is not valid {compression}: {error}."
-        ) from None
+    if member is not None:
+        raise errors.TruncatedInput(f"The {compression} data ends too early.")
+
+
+class _Gzip:
+    """One gzip member, with the interface of `BZ2Decompressor`."""
+
+    def __init__(self) -> None:
+        self._zlib = zlib.decompressobj(16 + zlib.MAX_WBITS)
+        self.needs_input = True
+        self.eof = False
+        self.unused_data = b""
+
+    def decompress(self, data: bytes, max_length: int) -> bytes:
+        chunk = self._zlib.decompress(self._zlib.unconsumed_tail + data, max_length)
+        self.needs_input = len(chunk) < max_length
+        self.eof, self.unused_data = self._zlib.eof, self._zlib.unused_data
+        return chunk

@@ -40,6 +40,8 @@ def decoded(chunks: Iterable[bytes]) -> Iterator[str]:
 
 
 def _check_signature(start: bytes) -> None:
+    if start[1:6:2] == b"\0\0\0" or start[0:5:2] == b"\0\0\0":
+        raise errors.InvalidTextEncoding("The object is not UTF-8 text. It may be UTF-16.")
     for signatures, advice in _SIGNATURES.items():
         if start.startswith(signatures):
             raise errors.InvalidTextEncoding(f"The object is not UTF-8 text. {advice}")

@@ -29,8 +29,9 @@ _UNSUPPORTED = {
 
 def parse(sql: str) -> Query:
     """Raises a `StoreError` that names the line and column of a syntax error."""
+    sql = sql.removeprefix("\ufeff")
     try:
-        query: object = _parser().parse(sql.removeprefix("\ufeff"))
+        query: object = _parser().parse(sql)
     except UnexpectedCharacters as error:
         position = f"line {error.line}, column {error.column}"
         if error.char in "'\"`":
@@ -56,6 +57,13 @@ def _unexpected(error: UnexpectedToken, sql: str) -> errors.StoreError:
             f"The query ends too early, at line {len(lines)}, column {len(lines[-1]) + 1}."
         )
     message = f"Unexpected {shown(str(token))} at {_position(token)}."
+    previous = "".join(sql[: token.start_pos].rsplit(None, 1)[-1:])
+    if previous.lower() in _UNSUPPORTED:  # it was taken for an alias
+        return _unsupported(previous, _position(token))
+    if token.type == "_SELECT" and previous.endswith("("):
+        return errors.UnsupportedSqlStructure(
+            f"The subquery at {_position(token)} is not supported."
+        )
     if token.lower() in RESERVED and "QUOTED_NAME" in error.expected:
         return errors.ParseUnexpectedKeyword(f'{message} To use it as a name, write "{token}".')
     if token.lower() in _UNSUPPORTED:
@@ -65,7 +73,7 @@ def _unexpected(error: UnexpectedToken, sql: str) -> errors.StoreError:
 
 def _unsupported(word: str, position: str) -> errors.StoreError:
     clause = _UNSUPPORTED[word.lower()]
-    return errors.UnsupportedSqlStructure(f"{clause} at {position} is not supported.")
+    return errors.UnsupportedSqlStructure(f"{clause} is not supported ({position}).")
 
 
 def _position(token: Token) -> str:
@@ -123,11 +131,12 @@ class _Builder(Transformer[Token, Any]):
         return items
 
     def item(self, expression: Node, alias: Name | None) -> Item:
+        word = expression.value[0] if expression.kind == "reference" else None
+        if word and not word.is_quoted and word.text.lower() == "distinct":
+            raise _unsupported(word.text, word.position)
         return Item(expression, alias)
 
     def alias(self, name: Name) -> Name:
-        if not name.is_quoted and name.text.lower() in _UNSUPPORTED:
-            raise _unsupported(name.text, name.position)
         return name.unreserved()
 
     def source(self, table: Name, *rest: Any) -> tuple[tuple[Step, ...], Name | None]:

@@ -8,6 +8,8 @@ import hashlib
 from dataclasses import dataclass, field
 from urllib.parse import urlencode
 
+from tests.support.select import select_bodies
+
 UNTIL = "2999-01-01T00:00:00.000Z"
 GROUP = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"
 SSE = "s3:x-amz-server-side-encryption"
@@ -158,6 +160,10 @@ OBJECTS = [
         "GetObjectAttributes", "GET", "/k?attributes=", None,
         f"GetObjectAttributes {GET}", f"GetObjectVersionAttributes {GET_BY_ID}",
         headers={"x-amz-object-attributes": "ETag"},
+    ),
+    *on_version(
+        "SelectObjectContent", "POST", "/k?select=&select-type=2", "/select", GET, GET_BY_ID,
+        bodies=select_bodies("k"),
     ),
     *part_of_object("Get", "Tagging"),
     *part_of_object("Put", "Tagging", keys=TAGS, bodies=TAGGING),

@@ -3,6 +3,8 @@
 import random
 from collections import Counter
 
+from tests.support.select import select_bodies
+
 CONDITIONS = [
     {},
     {},
@@ -69,6 +71,26 @@ def test_generated_policies(api, other, bucket):
         assert decision.json()["allowed"] == (user.s3("GET", f"/{bucket}/a/kept").status == 200)
 
     assert all(0 < count < rounds for count in allowed.values()), allowed
+
+
+def test_select_is_allowed_exactly_when_get_is(api, other, bucket):
+    rng, seen = random.Random(2), set()
+    api.put(f"buckets/{bucket}/objects/a/kept", b"1,2", headers=TAGGED, expect=200)
+    for _ in range(30):
+        user = rng.choice([api, api, other]).new_user(*(statement(rng, bucket) for _ in range(3)))
+        shared = [statement(rng, bucket) | {"Principal": "*"} for _ in range(2)]
+        api.put(f"buckets/{bucket}/policy", {"Statement": shared}, expect=200)
+        for key, query in [("a/kept", ""), ("a/kept", "versionId=null"), ("a/absent", "")]:
+            document, body = select_bodies(key)
+            target = f"/{bucket}/{key}?select=&select-type=2&{query}".rstrip("&")
+            get = user.s3("GET", f"/{bucket}/{key}?{query}".rstrip("?")).status
+            s3 = user.s3("POST", target, document.encode()).status
+            rest = user.post(f"buckets/{bucket}/select?{query}", body)
+            rest.getvalue()
+            assert get == s3 == rest.status_code, (key, query, user.user.policy, shared)
+            seen.add(get)
+
+    assert seen == {200, 403, 404}
 
 
 def test_a_header_without_effect_satisfies_no_condition(api, bucket):
