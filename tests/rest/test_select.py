@@ -1,4 +1,4 @@
-"""S3 Select through boto3 and REST: the wire formats, and the rules that it shares with GetObject."""
+"""S3 Select through boto3 and REST: wire formats, and the rules it shares with GetObject."""
 
 import gzip
 import json
@@ -15,6 +15,7 @@ from tests.support.select import ALL, select_bytes, select_events
 
 TREES = b"species;height\r\noak;21\r\nyew;9\r\n"
 TALL = "SELECT species FROM S3Object WHERE CAST(height AS INT) > 10"
+KMS = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "alias/aws/s3"}
 NUMBERS = b"".join(b"%099d\n" % number for number in range(25_000))
 
 
@@ -156,7 +157,7 @@ def test_versions_and_empty_objects(api, s3, versioned):
 
 @pytest.mark.parametrize(
     ("write", "read"),
-    [({}, {}), ({"ServerSideEncryption": "aws:kms"}, {}), (CUSTOMER, CUSTOMER)],
+    [({}, {}), (KMS, {}), (CUSTOMER, CUSTOMER)],
     ids=["plain", "SSE-KMS", "SSE-C"],
 )
 def test_large_and_encrypted_objects(s3, bucket, write, read):
