@@ -36,7 +36,7 @@ class Worker:
     @classmethod
     async def start(cls, memory_bytes: int) -> Worker:
         ours, theirs = socket.socketpair()
-        reader, writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 20)
+        reader, writer = await asyncio.open_unix_connection(sock=ours, limit=256 << 10)
         try:
             # In a thread, because the runner reports the end of a child of the main one as a crash.
             process = await asyncio.to_thread(_spawn, theirs, memory_bytes)
@@ -91,6 +91,11 @@ class WorkerPool:
         self._slots = asyncio.Semaphore(settings.processes)
         self._waiting = 0
 
+    @property
+    def is_full(self) -> bool:
+        """Whether a new query would have to wait."""
+        return self._slots.locked()
+
     @asynccontextmanager
     async def worker(self) -> AsyncIterator[Worker]:
         """Borrow a worker. It is killed afterwards unless it has been marked reusable.
@@ -114,7 +119,7 @@ class WorkerPool:
         await asyncio.gather(*[self._end(worker) for worker in list(self.workers)])
 
     async def _take_slot(self) -> None:
-        if self._slots.locked() and self._waiting >= self.settings.queue:
+        if self.is_full and self._waiting >= self.settings.queue:
             raise errors.SlowDown("Too many queries are waiting. Try again later.")
         self._waiting += 1
         metrics.select_waiting.add()

@@ -85,6 +85,7 @@ class RunningQuery:
     async def _run(self) -> None:
         started, outcome = clock.monotonic(), "cancelled"
         last: Stats | errors.StoreError
+        self._is_parsing = not self._pool.is_full
         try:
             try:
                 async with self._pool.worker() as worker:
