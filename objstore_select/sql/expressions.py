@@ -93,7 +93,7 @@ class Compiler:
         def junction(record: Any) -> bool | None:
             result: bool | None = otherwise
             for operand in operands:
-                value = operand(record)
+                value: bool | None = operand(record)
                 if value is decisive:
                     return decisive
                 if value is None:

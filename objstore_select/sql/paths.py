@@ -52,7 +52,7 @@ def expand(value: Any, path: Sequence[Step]) -> Iterator[Any]:
             yield MISSING
             return
         rest = path[index + 1 :]
-        for inner in value if type(value) is list else value.values():
+        for inner in value.values() if isinstance(value, dict) else value:
             yield from expand(inner, rest)
         return
     yield value

@@ -22,6 +22,7 @@ from tenants.iam.actors import Actor
 from tenants.principal import RateLimit
 from tests.rest.boto import posted_form
 from tests.support.raw_asgi import in_header, plain
+from tests.support.select import select_bodies
 
 TRIES = 20
 
@@ -123,6 +124,17 @@ def test_post_forms_are_limited(site, api, s3, bucket):
 
     assert site.send_s3(request).status == 204
     assert b"SlowDown" in first_refusal(lambda: site.send_s3(request)).body
+
+
+def test_select_counts_against_its_bucket(api, bucket):
+    limit_to_one("bucket", api, bucket)
+    document, body = select_bodies("absent")
+    target = f"/{bucket}/absent?select=&select-type=2"
+
+    assert b"SlowDown" in first_refusal(lambda: api.s3("POST", target, document.encode())).body
+    assert (
+        first_refusal(lambda: api.post(f"buckets/{bucket}/select", body))[SCOPE_HEADER] == "bucket"
+    )
 
 
 def test_a_website_counts_against_its_bucket(site, api, s3, bucket):
