@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.contrib import admin
 
-from buckets.models import Bucket, BucketDocument
+from buckets.models import AccountMetadata, Bucket, BucketDocument, TempUrlKey
 from objstore_django.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
@@ -31,7 +31,7 @@ class BucketAdmin(ReadOnlyAdmin):
     list_display = ("name", "tenant", "region", "versioning", "storage_policy", "ack", "created")
     list_filter = ("versioning", PolicyFilter, "ack", "object_lock")
     list_select_related = ("tenant",)
-    search_fields = ("=id", "name", "tenant__name", "tenant__account_id")
+    search_fields = ("=id", "name", "container_name", "tenant__name", "tenant__account_id")
     ordering = ("name",)
     inlines = (DocumentInline,)
 
@@ -45,3 +45,23 @@ class BucketDocumentAdmin(ReadOnlyAdmin):
     list_select_related = ("bucket",)
     search_fields = ("bucket__name", "body")
     ordering = ("bucket__name", "kind")
+
+
+@admin.register(AccountMetadata)
+class AccountMetadataAdmin(ReadOnlyAdmin):
+    """The metadata of Swift accounts."""
+
+    list_display = ("tenant", "items")
+    list_select_related = ("tenant",)
+    search_fields = ("tenant__name", "tenant__account_id")
+    ordering = ("tenant__name",)
+
+
+@admin.register(TempUrlKey)
+class TempUrlKeyAdmin(ReadOnlyAdmin):
+    """Who has set a key for temporary URLs. The key itself is not shown."""
+
+    list_display = fields = ("tenant", "bucket", "slot", "access_key", "created")
+    list_select_related = ("tenant", "bucket", "access_key")
+    search_fields = ("tenant__name", "bucket__name", "=access_key__id")
+    ordering = ("-id",)

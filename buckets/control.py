@@ -12,9 +12,12 @@ from contextlib import contextmanager
 from uuid import UUID
 
 from django.db import IntegrityError, connection, transaction
+from django.db.models.functions import Now
 
 from buckets import principals
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
+from buckets.configuration.acl import Acl
+from buckets.configuration.container import ContainerAcl
 from buckets.configuration.document import Document
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
@@ -37,7 +40,7 @@ from core.errors import (
     NoSuchBucket,
     TooManyBuckets,
 )
-from core.names import check_bucket_name
+from core.names import check_bucket_name, random_hex
 from jobs.catalogue import DEFAULT_POLICY
 from jobs.enqueue import enqueue
 from kms import control as kms
@@ -59,6 +62,7 @@ def create(
     storage_policy: str | None = None,
     ack: str | None = None,
     object_lock: bool | None = None,
+    container_name: str | None = None,
     actor: str = "",
 ) -> BucketView:
     """Create a bucket. One's own bucket is returned as it is when nothing asked for differs.
@@ -79,6 +83,7 @@ def create(
             bucket = Bucket.objects.create(
                 tenant_id=tenant_id,
                 name=name,
+                container_name=container_name or _container_name_if_taken(tenant_id, name),
                 versioning=ENABLED if object_lock else "",
                 follows_default=not storage_policy,
                 **settings,
@@ -199,13 +204,18 @@ def configure(
         if isinstance(document, BucketEncryption) and document.key_id is not None:
             kms.require_usable(document.key_id, bucket.tenant_id)
         put_document(bucket_id, document.KIND, document.dumps(), actor=actor)
+        if isinstance(document, Acl):
+            # Whoever makes a bucket private through S3 must not leave it open through Swift.
+            delete_document(bucket_id, ContainerAcl.KIND, actor=actor)
 
 
 def put_document(bucket_id: UUID, kind: str, body: str, *, actor: str = "") -> None:
     """Keep `body` as the bucket's document of that kind."""
     assert kind in DOCUMENT_KINDS, kind
     with locked(bucket_id) as bucket:
-        BucketDocument.objects.update_or_create(bucket=bucket, kind=kind, defaults={"body": body})
+        BucketDocument.objects.update_or_create(
+            bucket=bucket, kind=kind, defaults={"body": body, "changed": Now()}
+        )
         audit.record(
             actor, "bucket.document.put", bucket.name, tenant_id=bucket.tenant_id, kind=kind
         )
@@ -266,6 +276,12 @@ def locked(bucket_id: UUID) -> Iterator[Bucket]:
         if bucket is None:
             raise NoSuchBucket()
         yield bucket
+
+
+def _container_name_if_taken(tenant_id: UUID, name: str) -> str | None:
+    """Another name in the Swift API, if one of the tenant's containers has the bucket's name."""
+    is_taken = Bucket.objects.filter(tenant_id=tenant_id, container_name=name).exists()
+    return f"{name}_{random_hex(8)}" if is_taken else None
 
 
 def _default_for(tenant_id: UUID) -> str:

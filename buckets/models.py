@@ -11,7 +11,7 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from core.names import new_id
-from tenants.models import Tenant
+from tenants.models import AccessKey, Tenant
 
 UNVERSIONED = ""
 ENABLED = "Enabled"
@@ -25,6 +25,8 @@ DOCUMENT_KINDS = (
     "accelerate",
     "acl",
     "analytics",
+    "container_acl",
+    "container_metadata",
     "cors",
     "encryption",
     "intelligent_tiering",
@@ -51,6 +53,12 @@ class Bucket(models.Model):
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     tenant = models.ForeignKey(Tenant, on_delete=models.PROTECT, related_name="buckets")
     name = models.TextField(unique=True, db_collation="C")
+    container_name = models.TextField(
+        null=True,
+        blank=True,
+        db_collation="C",
+        help_text="Its name in the Swift API, if that differs.",
+    )
     region = models.TextField()
     versioning = models.TextField(
         choices=[(UNVERSIONED, "never enabled"), (ENABLED, ENABLED), (SUSPENDED, SUSPENDED)],
@@ -98,6 +106,11 @@ class Bucket(models.Model):
             models.CheckConstraint(
                 condition=Q(quota_bytes__gte=0, quota_objects__gte=0, rate_limit__gte=1),
                 name="bucket_limits",
+            ),
+            models.UniqueConstraint(
+                fields=["tenant", "container_name"],
+                condition=Q(container_name__isnull=False),
+                name="bucket_container_name",
             ),
         ]
         indexes = [models.Index(fields=["tenant", "name"], name="bucket_of_tenant")]
@@ -163,3 +176,55 @@ class StorageClass(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+# The next two have no foreign key constraints, because earlier releases must still be able to
+# delete a tenant, bucket or key. A row that they leave behind is never found again.
+
+
+class AccountMetadata(models.Model):
+    """A tenant's `X-Account-Meta-*` headers in the Swift API."""
+
+    tenant = models.OneToOneField(
+        Tenant, primary_key=True, on_delete=models.CASCADE, db_constraint=False, related_name="+"
+    )
+    items = models.JSONField(default=dict)
+
+    class Meta:
+        db_table = "account_metadata"
+        verbose_name = verbose_name_plural = "Swift account metadata"
+
+    def __str__(self) -> str:
+        return str(self.tenant_id)
+
+
+class TempUrlKey(models.Model):
+    """A key for Swift's temporary URLs. They act as the access key that set it."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    tenant = models.ForeignKey(
+        Tenant, on_delete=models.CASCADE, db_constraint=False, related_name="+"
+    )
+    bucket = models.ForeignKey(
+        Bucket,
+        null=True,
+        blank=True,
+        on_delete=models.CASCADE,
+        db_constraint=False,
+        related_name="+",
+        help_text="Empty for a key of the whole account.",
+    )
+    slot = models.SmallIntegerField()
+    secret = models.BinaryField(editable=False)
+    access_key = models.ForeignKey(
+        AccessKey, on_delete=models.CASCADE, db_constraint=False, related_name="+"
+    )
+    user_id = models.UUIDField()
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "temp_url_key"
+        verbose_name = "temporary URL key"
+
+    def __str__(self) -> str:
+        return f"{self.bucket_id or self.tenant_id} key {self.slot}"

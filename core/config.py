@@ -88,6 +88,17 @@ class S3:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Swift:
+    """The OpenStack Swift API. It shares TLS, trusted proxies and timeouts with the S3 port."""
+
+    port: int | None = setting("", "Port of the Swift API. Empty turns it off.", kind=text.optional_port)
+    host: str = setting("", "Address it listens on. Defaults to `s3.host`.")
+    url: str = setting("", "Public URL, such as `https://swift.example.org`. Defaults to the one that the client logged in at.", kind=text.origin)
+    workers: int = setting("1", "Worker processes.", kind=text.positive)
+    token_ttl_s: float = setting("86400", "Lifetime of a token.", kind=text.token_lifetime)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Console:
     """The console port: the REST API and the Django admin."""
     host: str = setting("127.0.0.1", "Address the console listens on.")
@@ -334,6 +345,7 @@ class Config:
     database: Database
     redis: Redis
     s3: S3
+    swift: Swift
     console: Console
     oidc: Oidc
     tls: Tls

@@ -99,6 +99,11 @@ LIFECYCLE = Family(
     does="Applies lifecycle rules: expires objects and uploads, and queues transitions.",
     every_s=max(1, round(config().lifecycle.day_s / 24)),
 )
+DELETE_AT = Family(
+    name="delete_at",
+    does="Deletes objects whose Swift X-Delete-At has passed.",
+    every_s=60,
+)
 SCRUB = Family(
     name="scrub",
     does="Verifies every shard on its node, and repairs damage.",

@@ -80,6 +80,8 @@ TABLES = (
     Table("kms_key", secret=("versions",)),
     Table("bucket"),
     Table("bucket_document"),
+    Table("account_metadata"),
+    Table("temp_url_key", secret=("secret",)),
     Table("storage_class", secret=("options",)),
     Table("remote_copy", ignore=("checked",)),
     Table("remote", secret=("secret",)),

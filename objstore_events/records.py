@@ -12,7 +12,7 @@ from journal.changes import ObjectChange
 
 KINDS = ("put", "complete", "marker", "delete", "amend", "move")
 
-_CREATED_BY = {"CopyObject": "Copy", "PostObject": "Post"}
+_CREATED_BY = {"CopyObject": "Copy", "PostObject": "Post", "UpdateObject": "Copy"}
 _MOVES = {
     "transition": "s3:LifecycleTransition",
     "restore_requested": "s3:ObjectRestore:Post",

@@ -43,6 +43,12 @@ def gateway(arguments: argparse.Namespace) -> None:
     _module("processes.gateway").serve(config())
 
 
+def swift(arguments: argparse.Namespace) -> None:
+    """The OpenStack Swift API."""
+    _module("processes.safety").refuse_unsafe_database(config())
+    _module("processes.gateway").serve_swift(config())
+
+
 def console(arguments: argparse.Namespace) -> None:
     """The web console."""
     _module("processes.safety").refuse_unsafe_database(config())
@@ -99,7 +105,8 @@ def metrics(arguments: argparse.Namespace) -> None:
 
 
 ROLES: dict[str, Callable[[argparse.Namespace], None]] = {
-    role.__name__: role for role in (gateway, console, node, worker, dispatcher, beat, metrics)
+    role.__name__: role
+    for role in (gateway, swift, console, node, worker, dispatcher, beat, metrics)
 }
 
 

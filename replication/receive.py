@@ -20,6 +20,7 @@ from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
 from objects.metadata.outcomes import refusal
 from objects.store import Store
+from objects.values import swift_headers
 from objects.values.draft import Draft
 from objects.values.validation import STORED_HEADERS, check_object
 from replication import destination_access, protection
@@ -103,7 +104,10 @@ def _check(store: Store, manifest: Manifest) -> None:
         if not 0 <= moment.timestamp() <= clock.timestamp() + store.config.s3.max_skew_s:
             raise RequestTimeTooSkewed("The version's time is in the future, or before 1970.")
     size = sum(map(len, manifest.headers.values()))
-    if manifest.headers.keys() - STORED_HEADERS or size > store.config.limits.header_bytes:
+    if (
+        manifest.headers.keys() - STORED_HEADERS - swift_headers.ALL
+        or size > store.config.limits.header_bytes
+    ):
         raise InvalidArgument("The version has unknown headers, or too long ones.")
 
 

@@ -14,6 +14,7 @@ from buckets.configuration.access import (
     PublicAccessBlock,
 )
 from buckets.configuration.acl import PRIVATE, Acl
+from buckets.configuration.container import ContainerAcl
 from buckets.configuration.document import Document
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.storage_classes import BUILT_IN, Classes, check_transitions
@@ -61,6 +62,15 @@ class BucketConfiguration:
         return self.get(Acl) or PRIVATE
 
     @cached_property
+    def container_acl(self) -> ContainerAcl | None:
+        return self.get(ContainerAcl)
+
+    @property
+    def ignores_referrers(self) -> bool:
+        """A container ACL is named like an ACL and grants like a policy, so both blocks apply."""
+        return self.public_access.ignore_public_acls or self.public_access.restrict_public_buckets
+
+    @cached_property
     def ownership(self) -> str:
         controls = self.get(OwnershipControls)
         return OBJECT_WRITER if controls is None else controls.ownership
@@ -75,6 +85,8 @@ class BucketConfiguration:
         block = self.public_access
         if self.policy is not None and self.policy.is_public and not block.restrict_public_buckets:
             return True
+        if self.container_acl and self.container_acl.read.is_public and not self.ignores_referrers:
+            return True
         return self.acl.is_public and not block.ignore_public_acls
 
     def check(self, document: Document) -> None:
@@ -84,10 +96,18 @@ class BucketConfiguration:
                 raise AccessControlListNotSupported(bucket_name=self._bucket)
             if document.is_public and self.public_access.block_public_acls:
                 raise AccessDenied("Public ACLs are blocked by the bucket's BlockPublicAcls.")
+        elif isinstance(document, ContainerAcl):
+            block = self.public_access
+            if self.ownership == ENFORCED:
+                raise AccessControlListNotSupported(bucket_name=self._bucket)
+            if document.read.is_public and (block.block_public_acls or block.block_public_policy):
+                raise AccessDenied("Referrer ACLs are blocked by the bucket's public access block.")
         elif isinstance(document, BucketPolicy):
             if document.compiled.is_public and self.public_access.block_public_policy:
                 raise AccessDenied("Public policies are blocked by the bucket's BlockPublicPolicy.")
         elif isinstance(document, LifecycleConfiguration):
             check_transitions(document, self._classes)
-        elif document == OwnershipControls(ENFORCED) and self.acl.grants_beyond(self._owner):
+        elif document == OwnershipControls(ENFORCED) and (
+            self.acl.grants_beyond(self._owner) or self.container_acl
+        ):
             raise InvalidBucketAclWithObjectOwnership(bucket_name=self._bucket)

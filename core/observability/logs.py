@@ -1,6 +1,6 @@
 """JSON logs: one line per event, {time, level, msg, ...}.
 
-Here: the format and the set-up. Not here: the access log's lines (core.observability.request_log), which skip
+Here: the format and the set-up. Not here: the access log's lines (request_log.py), which skip
 this machinery. Extra fields come as `log.warning("shard lost", extra={"segment": id})`.
 """
 

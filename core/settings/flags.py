@@ -15,6 +15,7 @@ FLAGS = {
     "--s3-port": "s3.port",
     "--s3-workers": "s3.workers",
     "--s3-region": "s3.region",
+    "--swift-port": "swift.port",
     "--console-host": "console.host",
     "--console-port": "console.port",
     "--metrics-host": "metrics.host",

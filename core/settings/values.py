@@ -67,6 +67,17 @@ def port(raw: str) -> int:
     return value
 
 
+def optional_port(raw: str) -> int | None:
+    return port(raw) if raw else None
+
+
+def token_lifetime(raw: str) -> float:
+    value = number(raw)
+    if not 1 <= value <= 365 * 86400:
+        raise ValueError("not between a second and a year")
+    return value
+
+
 def count_or_half_the_cores(raw: str) -> int:
     return max(1, len(os.sched_getaffinity(0)) // 2) if raw.lower() == "auto" else positive(raw)
 

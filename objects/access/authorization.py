@@ -93,8 +93,17 @@ async def find(
     finally:
         if who.counted is not None and who.found is None:
             store.limiter.adaptive.observe(monotonic() - started, error)
+    if who.confined_to is not None:
+        require_confined(who, found)
     who.bucket = who.bucket or found.bucket
     return found
+
+
+def require_confined(who: Requester, found: Found) -> None:
+    """Refuse a bucket outside the tenant or bucket that the request is confined to."""
+    bucket = found.bucket
+    if bucket is not None and who.confined_to not in (None, bucket.id, bucket.tenant_id):
+        raise AccessDenied()
 
 
 async def look_up(

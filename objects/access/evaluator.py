@@ -68,6 +68,8 @@ def evaluate(request: AccessRequest) -> Decision:
     if version is not None and (owner := foreign_owner(bucket, version)):
         is_owner = caller is not None and caller.tenant_id == owner
         policy = NOT_ALLOWED  # a bucket's tenant cannot share what it does not own
+    elif bucket.configuration.container_acl is not None and not policy.allowed:
+        policy = _by_container_acl(request, bucket) or policy
     if is_owner and identity.allowed:
         return identity
     granted = policy if policy.allowed else _by_acl(request, bucket, is_owner) or policy
@@ -131,6 +133,27 @@ def _is_restricted(bucket: BucketView, policy: Policy, caller: Caller | None) ->
     """Whatever lets an anonymous request in is public, however the policy words it."""
     is_public = policy.is_public or caller is None
     return is_public and bucket.configuration.public_access.restrict_public_buckets
+
+
+def _by_container_acl(request: AccessRequest, bucket: BucketView) -> Decision | None:
+    configuration, caller = bucket.configuration, request.caller
+    acl, action = configuration.container_acl, request.action
+    if acl is None or configuration.ownership == ENFORCED:
+        return None
+    if action in ("s3:PutObject", "s3:DeleteObject"):
+        header, grantees = "X-Container-Write", acl.write
+    elif action in ("s3:GetObject", "s3:ListBucket"):
+        header, grantees = "X-Container-Read", acl.read
+    else:
+        return None
+    is_public = (
+        not configuration.ignores_referrers
+        and (action != "s3:ListBucket" or grantees.allows_public_listing)
+        and grantees.admits_referrer(request.client.headers.get("referer", ""))
+    )
+    if is_public or (caller is not None and grantees.names(caller)):
+        return Decision(True, f"The container's {header} allows it.", "bucket_acl")
+    return None
 
 
 def _by_acl(request: AccessRequest, bucket: BucketView, is_owner: bool) -> Decision | None:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from buckets.configuration.acl import Acl
 from objects.access.parameters import Parameters
 from objects.metadata.found import Found
+from objects.values.swift_headers import DELETE_AT
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +84,7 @@ _PUT_NEW = (
     Need("s3:PutObjectRetention", when=lambda given, _: given.lock.mode),
     Need("s3:PutObjectLegalHold", when=lambda given, _: given.lock.hold is not None),
     Need("s3:PutObjectAcl", when=_shares, is_creating=True),
+    Need("s3:DeleteObject", when=lambda given, _: given.headers and DELETE_AT in given.headers),
 )
 _GET = Need("s3:GetObject", "s3:GetObjectVersion")
 _BYPASS = Need("s3:BypassGovernanceRetention", when=_bypasses)
@@ -269,6 +271,8 @@ _PLAIN_SETTINGS = {
     "GetBucketIntelligentTieringConfiguration": "s3:GetIntelligentTieringConfiguration",
     "PutBucketIntelligentTieringConfiguration": "s3:PutIntelligentTieringConfiguration",
     "DeleteBucketIntelligentTieringConfiguration": "s3:PutIntelligentTieringConfiguration",
+    "PutAccountMetadata": "s3:PutBucketTagging",  # Swift's, on every bucket
+    "PutContainerMetadata": "s3:PutBucketTagging",
     "GetBucketAbac": "s3:GetBucketAbac",
     "PutBucketAbac": "s3:PutBucketAbac",
     "CreateSession": "s3express:CreateSession",

@@ -28,6 +28,8 @@ class Requester:
     counted: set[UUID] | None = None
     # The first bucket that a service looked up, for the request's line in the access log.
     bucket: BucketView | None = None
+    # The id of the only tenant, or the only bucket, that the request may reach.
+    confined_to: UUID | None = None
 
 
 def system() -> Requester:

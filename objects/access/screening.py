@@ -48,5 +48,6 @@ def _require_any_access(found: Found) -> None:
     assert found.bucket is not None
     configuration = found.bucket.configuration
     is_shared = configuration.policy is not None or configuration.acl.grants_beyond()
+    is_shared = is_shared or configuration.container_acl is not None
     if found.bucket.suspended or not (is_shared or is_member(found)):
         raise AccessDenied()

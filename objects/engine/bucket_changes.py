@@ -56,6 +56,7 @@ def create(
     storage_policy: str | None = None,
     ack: str | None = None,
     object_lock: bool = False,
+    container_name: str | None = None,
 ) -> BucketView:
     """Create the bucket that `found` names, for the caller's tenant.
 
@@ -91,6 +92,7 @@ def create(
             storage_policy=storage_policy and policy(storage_policy).name,
             ack=ack,
             object_lock=object_lock,
+            container_name=container_name,
             actor=actor_of(found),
         )
 

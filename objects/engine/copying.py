@@ -13,11 +13,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import aclosing, asynccontextmanager, closing
 from dataclasses import replace
-from typing import Any
+from typing import Any, Protocol
 from uuid import UUID
 
 from buckets.values import BucketView
 from core.errors import InvalidRequest, SlowDown
+from core.io.streams import Body
 from core.names import new_id
 from core.ranges import ByteRange
 from objects.encryption import data_keys
@@ -33,7 +34,7 @@ from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.metadata.queries import Upload
 from objects.store import Store
-from objects.values import wire
+from objects.values import swift_headers, wire
 from objects.values.draft import Draft, Written
 from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
 from objects.values.expiration import expiration
@@ -44,6 +45,12 @@ MAX_COPY_BYTES = 5 << 30
 _FEW_EXTENTS = 16
 _BYTES_PER_EXTENT = 1 << 20
 _ATTEMPTS = 5
+
+
+class Assembled(Body, Protocol):
+    """The bytes that a manifest stands for, which are copied in place of the manifest's own."""
+
+    async def aclose(self) -> None: ...
 
 
 async def copy(
@@ -115,12 +122,15 @@ async def part_copy(
     *,
     source_key: bytes | None = None,
     customer_key: bytes | None = None,
+    assembled: Assembled | None = None,
 ) -> Written:
     """Make a range of the source's version (None: all of it) one part of an upload."""
     version, bucket = source.version, target.bucket
     assert version is not None
     assert bucket is not None
     start, stop = (0, version.size) if part is None else (part.start, part.stop)
+    if assembled is not None:
+        stop = start + (assembled.length or 0)
     if stop - start > MAX_COPY_BYTES:
         raise InvalidRequest("The specified copy range is larger than a part may be.")
     reading.require_readable(source)
@@ -129,7 +139,7 @@ async def part_copy(
     part_id = new_id()
     data_keys.check_customer_key(version.encryption, source_key)
     data_key = await data_key_of(store, upload, customer_key)
-    is_plain = version.encryption is None and data_key is None
+    is_plain = version.encryption is None and data_key is None and assembled is None
     if is_plain and _may_share(version, upload.storage_policy, start, stop):
         etag, checksum = await _digests(store, source, start, stop, draft)
         row = part_row(
@@ -137,7 +147,7 @@ async def part_copy(
         )
         outcome = await _commit_shared(store, version, row, target, start, stop)
     else:
-        async with aclosing(Copied(store, source, start, stop, source_key)) as body:
+        async with aclosing(assembled or Copied(store, source, start, stop, source_key)) as body:
             taken = await take_stream(
                 store,
                 body,
@@ -169,7 +179,15 @@ class PlannedCopy:
     An SSE-C object is copied as ciphertext, and stays under its key.
     """
 
-    def __init__(self, store: Store, source: Found, target: Found, key: str, draft: Draft) -> None:
+    def __init__(
+        self,
+        store: Store,
+        source: Found,
+        target: Found,
+        key: str,
+        draft: Draft,
+        assembled: Assembled | None = None,
+    ) -> None:
         version, bucket = source.version, target.bucket
         assert version is not None
         assert bucket is not None
@@ -179,13 +197,17 @@ class PlannedCopy:
         reading.require_readable(source)
         made = described(new_id(), target, key, draft)
         self._wanted = data_keys.choose(store, bucket, draft.encryption)
-        self._keeps_bytes = _has_protection(version.encryption, self._wanted, None)
+        self._assembled, self._headers = assembled, draft.headers
+        self._keeps_bytes = assembled is None and _has_protection(
+            version.encryption, self._wanted, None
+        )
         self.shares_bytes = (
             self._keeps_bytes
             and _is_shareable(version)
             and (source.bucket.id == bucket.id or version.storage_policy == made["storage_policy"])
         )
-        if not self.shares_bytes and version.size > MAX_COPY_BYTES:
+        size = version.size if assembled is None else assembled.length or 0
+        if not self.shares_bytes and size > MAX_COPY_BYTES:
             raise InvalidRequest(
                 "Use a multipart copy for over 5 GiB to another storage policy or encryption."
             )
@@ -200,6 +222,9 @@ class PlannedCopy:
             row.body["encryption"] = envelope and envelope.to_json()
             for column in ("size", "etag", "checksums", "parts"):
                 row.body[column] = getattr(version, column)
+            row.body["etag"] = swift_headers.stored_etag(self._headers, version.etag)
+            if swift_headers.is_manifest(self._headers):
+                row.body["checksums"] = None
             if self.shares_bytes:
                 row.body["extents"], row.shared = await _extents(store, version)
                 row.body["storage_policy"] = version.storage_policy
@@ -211,8 +236,9 @@ class PlannedCopy:
                     stored, Draft(), policy=policy, ack=bucket.ack, name=name
                 )
         else:
-            draft = Draft(encryption=self._wanted)
-            async with aclosing(Copied(store, self._source, 0, version.size)) as body:
+            draft = Draft(encryption=self._wanted, headers=self._headers)
+            plaintext = self._assembled or Copied(store, self._source, 0, version.size)
+            async with aclosing(plaintext) as body:
                 taken, _ = await take_version(store, bucket, row.body, body, draft)
         with closing(taken):
             row.body["extents"], row.fresh = taken.extents, taken.stored

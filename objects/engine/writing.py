@@ -19,7 +19,7 @@ from objects.metadata.commits import Outcome, Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.store import Store
-from objects.values import wire
+from objects.values import swift_headers, wire
 from objects.values.chunks import Encryptor, stored_size
 from objects.values.draft import Draft, Written
 from objects.values.envelope import Envelope
@@ -68,6 +68,8 @@ async def take_version(
     taken = await take_stream(
         store, body, draft, data_key, policy=made["storage_policy"], ack=bucket.ack, name=made["id"]
     )
+    if swift_headers.is_manifest(draft.headers):
+        taken.etag, taken.checksum = swift_headers.stored_etag(draft.headers, taken.etag), None
     made["size"], made["etag"], made["checksums"] = taken.size, taken.etag, taken.checksum
     if data_key is None:
         return taken, None
@@ -109,6 +111,7 @@ def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[st
     """The columns of a new version that do not come from its bytes."""
     bucket = found.bucket
     assert bucket is not None
+    writer = None if draft.is_for_bucket_owner else writer_of(found)
     return {
         "id": version_id,
         "bucket_id": bucket.id,
@@ -120,7 +123,7 @@ def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[st
         "storage_policy": policy_of_new(found, draft.storage_class),
         **tiering_of_new(bucket, draft.storage_class),
         "acl": draft.acl,
-        "owner_id": owner_of_new(bucket, writer_of(found), draft.acl),
+        "owner_id": owner_of_new(bucket, writer, draft.acl),
         **lock_of_new(bucket, draft),
     }
 

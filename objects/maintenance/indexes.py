@@ -29,7 +29,11 @@ MEDIA_TYPE = """lower(rtrim(split_part(left(headers->>'content-type', 255), ';',
 MOVING = "tiering ? 'target'"
 RESTORING = "(tiering ? 'restore_days' OR tiering ? 'restored_until')"
 
+# Current objects that have an `X-Delete-At`.
+EXPIRING = "is_latest AND headers ? 'x-delete-at'"
+
 INDEXES = {
+    "version_expiring": f"((headers ->> 'x-delete-at'), id) WHERE {EXPIRING}",
     "version_moving": f"(bucket_id, key, rank) WHERE {MOVING}",
     "version_moving_to": f"((tiering ->> 'target'), bucket_id, key, rank) WHERE {MOVING}",
     "version_restoring": f"(bucket_id, key, rank) WHERE {RESTORING}",

@@ -129,6 +129,10 @@ class VersionView:
         """algorithm, type, value; None where none was computed."""
         return orjson.loads(self._checksums) if self._checksums else None
 
+    def forget_checksums(self) -> None:
+        """For a copy of this view that describes other bytes."""
+        self._checksums = None
+
     @property
     def extra(self) -> dict[str, Any]:
         """acl, owner_id, lock_mode, lock_until, lock_hold, replication, encryption: mostly none of

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import aclosing
 from dataclasses import dataclass, field, replace
 
 from buckets.values import BucketView
@@ -13,12 +14,14 @@ from objects.access.copies import Source as Source
 from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
 from objects.encryption import data_keys
-from objects.engine import copying
+from objects.engine import copying, writing
 from objects.engine.parts import require_open
 from objects.engine.writing import policy_of_new
 from objects.metadata.found import Found, VersionView
 from objects.services.access_logs import recording
+from objects.services.large_objects.assembly import AssembledBody, LargeObject
 from objects.store import Store
+from objects.values import swift_headers
 from objects.values.conditions import judge_source
 from objects.values.draft import Draft, Written
 
@@ -60,7 +63,7 @@ async def copy(
     screening.screen(target, who, "CopyObject", key)
     assert target.bucket is not None
     policy_of_new(target, draft.storage_class)  # refused before a missing source is
-    found, version = await _read_source(
+    found, version, large = await _read_source(
         store, who, target, source, options, "OBJECT", copies_tags=not options.replaces_tags
     )
     is_onto_itself = (source.bucket, source.key, source.version_id) == (bucket, key, None)
@@ -73,6 +76,13 @@ async def copy(
     draft = _inherit(draft, version, options)
     copies.require_target(target, who, key, source, draft, options.metadata_directive)
     await authorization.count_against_bucket(store, who, target)
+    if large is not None:
+        if version.size > copying.MAX_COPY_BYTES:
+            raise InvalidRequest("Copy a large object of over 5 GiB in parts.")
+        draft = replace(draft, algorithm=options.checksum_algorithm)
+        async with aclosing(AssembledBody(store, large)) as body:
+            written = await writing.put(store, target, key, body, draft)
+        return Copied(written, version.size, _shown_version(found))
     written = await copying.copy(
         store,
         found,
@@ -102,7 +112,7 @@ async def copy_part(
     target, upload = await authorize_upload(
         store, who, "UploadPartCopy", bucket, key, upload_id, copy_source=str(source)
     )
-    found, version = await _read_source(
+    found, version, large = await _read_source(
         store, who, target, source, options, "PART", copies_tags=False
     )
     if part is not None and part.stop > version.size:
@@ -117,6 +127,7 @@ async def copy_part(
         part,
         source_key=options.source_key,
         customer_key=customer_key,
+        assembled=large and AssembledBody(store, large, part),
     )
     return Copied(written, version.size if part is None else len(part), _shown_version(found))
 
@@ -130,7 +141,7 @@ async def _read_source(
     kind: str,
     *,
     copies_tags: bool,
-) -> tuple[Found, VersionView]:
+) -> tuple[Found, VersionView, LargeObject | None]:
     """Authorize the source, and tell its bucket's access log whether it may be copied."""
     found = await authorization.look_up(
         store, who.credential, source.bucket, source.key, source.version_id
@@ -138,10 +149,13 @@ async def _read_source(
     error, size = None, None
     try:
         version = copies.require_source(target, found, who, source, copies_tags=copies_tags)
+        # A copy may come from another tenant, whatever its target is confined to.
+        if large := await LargeObject.of(store, replace(who, confined_to=None), found):
+            version = large.version
         modified = version.last_modified
         judge_source(options.source_conditions, etag=version.etag, last_modified=modified)
         size = version.size
-        return found, version
+        return found, version, large
     except StoreError as refused:
         error = refused
         raise
@@ -176,7 +190,7 @@ def _changes(
 def _inherit(draft: Draft, version: VersionView, options: CopyOptions) -> Draft:
     """Add what the copy takes over from its source."""
     if options.metadata_directive != "REPLACE":
-        kept = {name: value for name, value in version.headers.items() if name != _REDIRECT}
+        kept = swift_headers.without(version.headers, swift_headers.ALL | {_REDIRECT})
         if _REDIRECT in draft.headers:
             kept[_REDIRECT] = draft.headers[_REDIRECT]
         draft = replace(draft, headers=kept, metadata=dict(version.metadata))

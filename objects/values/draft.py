@@ -75,6 +75,7 @@ class Draft:
     conditions: Conditions = UNCONDITIONAL
     encryption: EncryptionRequest | None = None
     lock: Lock = UNLOCKED
+    is_for_bucket_owner: bool = False  # whoever writes it, as in Swift
 
     @property
     def customer_key(self) -> bytes | None:

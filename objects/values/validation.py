@@ -20,6 +20,7 @@ from core.errors import (
     MetadataTooLarge,
 )
 from core.names import check_key
+from objects.values import swift_headers
 from objects.values.draft import Draft
 from objects.values.encryption_headers import check_algorithms
 
@@ -45,6 +46,7 @@ def check_object(key: str, draft: Draft) -> None:
     check_key(key)
     check_storage_class(draft.storage_class)
     _check_headers(draft.headers)
+    swift_headers.check(draft.headers)
     if draft.encryption is not None:
         check_algorithms(draft.encryption)
     if draft.metadata:

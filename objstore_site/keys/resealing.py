@@ -10,7 +10,7 @@ from typing import Any
 
 from django.db.models import Model
 
-from buckets.models import StorageClass
+from buckets.models import StorageClass, TempUrlKey
 from core import crypto, failpoints
 from core.errors import BadFormat
 from kms.models import KmsKey
@@ -43,6 +43,7 @@ COLUMNS = (
     SealedColumn(EventTarget, "secret", "access-key:event-target:{}"),
     SealedColumn(SecondFactor, "secret", "second-factor:{}", "user_id"),
     SealedColumn(StorageClass, "options", "storage-class:{}", "name"),
+    SealedColumn(TempUrlKey, "secret", "temp-url-key:{}"),
     SealedColumn(KmsKey, "versions", "kms-key"),
 )
 

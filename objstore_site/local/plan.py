@@ -42,6 +42,7 @@ class Plan:
     def __init__(self, config: Config, home: Home, servers: Servers) -> None:
         self._home = home
         self._nodes = config.cluster.nodes
+        self._has_swift = config.swift.port is not None
         self._fresh = Interpreter(
             environment=_inherited(config, home, servers), directory=REPOSITORY
         )
@@ -70,8 +71,9 @@ class Plan:
 
     def doors(self) -> list[Child]:
         """What a client waits for, and who tells it where the drives are."""
+        apis = ["gateway", "swift"] if self._has_swift else ["gateway"]
         return [
-            self._serving("gateway", DOORS, self._fresh, "gateway"),
+            *(self._serving(role, DOORS, self._fresh, role) for role in apis),
             self._serving("dispatcher", DOORS, self.fork_server, "dispatcher"),
         ]
 

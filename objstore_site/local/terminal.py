@@ -80,7 +80,7 @@ class Terminal:
             f"""
 objstore is ready after {self._seconds()}.
 
-  S3         {endpoint}
+  S3         {endpoint}{_describe_swift(config, scheme)}
   console    {console}/    user admin, {password}
   REST API   {console}/api/v1/docs/
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
@@ -114,6 +114,14 @@ Ctrl-C stops everything; the next start continues with the same data.
 
     def _seconds(self) -> str:
         return f"{monotonic() - self._began:.1f} s"
+
+
+def _describe_swift(config: Config, scheme: str) -> str:
+    swift = config.swift
+    if swift.port is None:
+        return ""
+    origin = swift.url or f"{scheme}://{reachable(swift.host or config.s3.host)}:{swift.port}"
+    return f"\n  Swift      {origin}/auth/v1.0"
 
 
 def _describe_nodes(config: Config, drives: Sequence[Path]) -> str:

@@ -67,14 +67,28 @@ class _Listener:
 
 def serve(config: Config) -> None:
     """Serve S3 until told to stop."""
+    _run(config, "objstore_site.s3_asgi", config.s3.host, config.s3.port, config.s3.workers)
+
+
+def serve_swift(config: Config) -> None:
+    """Serve the Swift API until told to stop."""
+    swift = config.swift
+    if swift.port is None:
+        raise ConfigurationError("Set OBJSTORE_SWIFT_PORT to serve the Swift API.")
+    _run(
+        config, "objstore_site.swift_asgi", swift.host or config.s3.host, swift.port, swift.workers
+    )
+
+
+def _run(config: Config, module: str, host: str, port: int, workers: int) -> None:
     descriptors.allow_many()
-    listener = _Listener(server_context(config.tls), _listen(config))
+    listener = _Listener(server_context(config.tls), _listen(host, port, config.s3.backlog))
     # By name: models cannot be imported before Django's registry is filled. Before the workers
     # are forked: they share its memory, and one that is replaced is ready at once.
-    application = importlib.import_module("objstore_site.s3_asgi").app
+    application = importlib.import_module(module).app
     gc.collect()
     gc.freeze()
-    _Parent(config, listener, application).run()
+    _Parent(config, listener, application, workers).run()
 
 
 class _Worker:
@@ -109,11 +123,11 @@ class _Parent:
     they need is merely away.
     """
 
-    def __init__(self, config: Config, listener: _Listener, application: Any) -> None:
+    def __init__(self, config: Config, listener: _Listener, application: Any, workers: int) -> None:
         self._config = config
         self._listener = listener
         self._application = application
-        self._workers = [_Worker() for _ in range(config.s3.workers)]
+        self._workers = [_Worker() for _ in range(workers)]
         self._is_stopping = False
         self._has_served = False
         self._status = 0
@@ -187,11 +201,10 @@ class _Parent:
                 continue
 
 
-def _listen(config: Config) -> socket.socket:
-    host, port = config.s3.host, config.s3.port
+def _listen(host: str, port: int, backlog: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        return socket.create_server((host, port), family=family, backlog=config.s3.backlog)
+        return socket.create_server((host, port), family=family, backlog=backlog)
     except OSError as why:
         raise ConfigurationError(
             f"The gateway cannot listen on {host} port {port}: {why.strerror}."

@@ -19,6 +19,7 @@ from core.errors import IncompleteBody, NoSuchKey, NoSuchUpload
 from core.hashing.checksums import multipart_etag
 from core.io.streams import SMALL, Whole, pieces
 from core.names import is_hex
+from objects.values import swift_headers
 from replication.changes import Change
 from replication.errors import Refused
 from replication.manifest import Manifest
@@ -203,7 +204,10 @@ async def _etag(size_bytes: int, md5_of: Callable[[range], Awaitable[str]]) -> s
 
 
 def _headers(manifest: Manifest) -> dict[str, str]:
-    headers = manifest.headers | {f"x-amz-meta-{n}": v for n, v in manifest.metadata.items()}
+    if swift_headers.is_manifest(manifest.headers):
+        raise Refused("A Swift large object can only be replicated to another objstore.")
+    headers = swift_headers.without(manifest.headers, swift_headers.ALL)
+    headers |= {f"x-amz-meta-{n}": v for n, v in manifest.metadata.items()}
     headers |= plain_protection.encryption_headers(manifest.encryption)
     if manifest.tags:
         headers["x-amz-tagging"] = urlencode(manifest.tags, quote_via=quote)

@@ -77,5 +77,6 @@ async def compressed(store: Store, readable: Readable) -> bytes:
             finally:
                 await reading.close()
             body = await asyncio.to_thread(gzip.compress, text, 6, mtime=0)
-            cache.put(key, body)
+            if readable.large is None:  # segments must be authorized at each read
+                cache.put(key, body)
     return body

@@ -349,4 +349,37 @@ def settings():
             yield Case("", "rest", f"DELETE {route}", f"{verb}{name}")
 
 
-CASES = [*OBJECTS, *UPLOADS, *LISTINGS, *BUCKETS, *settings()]
+def swift(operation, request, actions, keys=None, **more):
+    """The path is below the account."""
+    return Case(operation, "swift", request, actions, keys or {}, **more)
+
+
+SWIFT = [
+    swift("GetObject", "GET /{bucket}/k", GET, OLD),
+    swift("HeadObject", "HEAD /{bucket}/k", GET, OLD),
+    swift("PutObject", "PUT /{bucket}/new", "PutObject", PLAIN | CREATES | IS_ONCE, headers=ONCE),
+    swift("PutObject", "POST /{bucket}/k", "PutObject PutObjectTagging PutObjectRetention",
+          TAGS | RETENTION | PLAIN | CREATES
+          | {"aws:RequestTag/team": "old", "s3:RequestObjectTag/team": "old"}),
+    swift("PutObject", "PUT /{bucket}/new", "PutObject DeleteObject", PLAIN | CREATES,
+          headers={"x-delete-after": "1000"}),
+    swift("CopyObject", "COPY /{free}/k", "PutObject",
+          PLAIN | CREATES | COPIED | {"s3:x-amz-metadata-directive": "REPLACE"},
+          headers={"destination": "{bucket}/new"}),
+    swift("CopySource", "PUT /{free}/new", GET, OLD, headers={"x-copy-from": "{bucket}/k"}),
+    swift("DeleteObject", "DELETE /{bucket}/k", "DeleteObject"),
+    swift("ListObjects", f"GET /{{bucket}}?{REST_PAGE}", "ListBucket", LISTING),
+    swift("HeadBucket", f"HEAD /{{bucket}}?{REST_PAGE}", "ListBucket"),
+    swift("CreateBucket", "PUT /{bucket}-new", "CreateBucket",
+          {"s3:LocationConstraint": "us-east-1", "s3:x-amz-object-ownership": "ObjectWriter"}),
+    swift("DeleteBucket", "DELETE /{bucket}", "DeleteBucket", status=409),
+    swift("PutContainerMetadata", "POST /{bucket}", "PutBucketTagging",
+          headers={"x-container-meta-color": "red"}),
+    swift("PutBucketCors", "POST /{bucket}", "PutBucketTagging PutBucketCORS",
+          headers={"x-container-meta-access-control-allow-origin": "*"}),
+    swift("ListBuckets", "GET /", "ListAllMyBuckets"),
+    swift("PutAccountMetadata", "POST /", "PutBucketTagging",
+          headers={"x-account-meta-color": "red"}),
+]  # fmt: skip
+
+CASES = [*SWIFT, *OBJECTS, *UPLOADS, *LISTINGS, *BUCKETS, *settings()]

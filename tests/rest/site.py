@@ -2,7 +2,7 @@
 
 import json
 from contextlib import contextmanager
-from functools import partialmethod
+from functools import cached_property, partialmethod
 from unittest.mock import patch
 
 from django.test import Client
@@ -14,11 +14,12 @@ from core.io import bridge
 from core.names import random_hex
 from core.signing.sigv4_client import Signer
 from objects import blocking
+from objstore_swift.gateway import Gateway as SwiftGateway
 from s3.gateway import Gateway
 from tenants import accounts, credentials, tokens
 from tenants.models import AccountUser
 from tests.support.namespace import store_in_memory
-from tests.support.raw_asgi import RawClient, in_header
+from tests.support.raw_asgi import RawClient, in_header, plain
 
 
 class Api:
@@ -28,6 +29,7 @@ class Api:
         self.site, self.user, self.tenant = site, user, user.tenant
         self.token, self.secret = tokens.issue(user, "test", **grant)
         key = credentials.add_key(user)
+        self.key = key
         self.signer = Signer(key.access_key, key.secret_key)
 
     def request(self, method, path, body=b"", *, headers=None, expect=None, **query):
@@ -53,6 +55,22 @@ class Api:
         """A signed request to the S3 gateway."""
         return self.site.send_s3(in_header(self.signer, method, target, body, headers))
 
+    @cached_property
+    def swift_token(self):
+        login = {"x-auth-user": self.key.access_key, "x-auth-key": self.key.secret_key}
+        return self.site.swift("GET", "/auth/v1.0", headers=login, expect=200)["x-auth-token"]
+
+    @property
+    def swift_account(self):
+        return f"/v1/AUTH_{self.tenant.account_id}"
+
+    def swift(self, method, target="", body=b"", headers=None, *, owner=None, expect=None):
+        """A Swift request below this user's account, or below `owner`'s."""
+        headers = {"x-auth-token": self.swift_token, **(headers or {})}
+        return self.site.swift(
+            method, (owner or self).swift_account + target, body, headers, expect
+        )
+
     def new_bucket(self, versioning=""):
         made = control.create(self.tenant.id, f"bucket-{random_hex(12)}", region="us-east-1")
         if versioning:
@@ -74,6 +92,17 @@ class Site:
         self.store = store
         gateway = Gateway(config(), store)
         self._gateway, self._activity = RawClient(gateway), gateway.activity
+        self._swift = RawClient(SwiftGateway(config(), store))
+
+    def swift(self, method, target, body=b"", headers=None, expect=None):
+        """A request to the Swift API; the response's header names are put in lower case."""
+        request = plain(method, target, body, headers)
+        if method == "PUT":
+            request = request.with_header(b"content-length", b"%d" % len(body))
+        response = bridge.run(self._swift.send(request))
+        response.headers = [(name.lower(), value) for name, value in response.headers]
+        assert expect in (None, response.status), (response.status, response.body)
+        return response
 
     def flush_activity(self):
         bridge.run(

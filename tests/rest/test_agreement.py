@@ -93,6 +93,37 @@ def test_select_is_allowed_exactly_when_get_is(api, other, bucket):
     assert seen == {200, 403, 404}
 
 
+# The method, and the path below the container in Swift and below the bucket in S3.
+SWIFT_REQUESTS = [
+    ("GET", "?prefix=a%2F&limit=5", "?prefix=a%2F&max-keys=5"),
+    ("GET", "?delimiter=-&limit=50", "?delimiter=-&max-keys=50"),
+    ("HEAD", "", ""),
+    ("GET", "/a/kept", "/a/kept"),
+    ("HEAD", "/a/absent", "/a/absent"),
+    ("PUT", "/a/new", "/a/new"),
+    ("PUT", "/b/new", "/b/new"),
+    ("DELETE", "/a/new", "/a/new"),
+]
+
+
+def test_swift_under_generated_policies(api, other, bucket):
+    rng, allowed, rounds = random.Random(2), Counter(), 30
+    api.put(f"buckets/{bucket}/objects/a/kept", headers=TAGGED, expect=200)
+    for _ in range(rounds):
+        user = rng.choice([api, api, other]).new_user(*(statement(rng, bucket) for _ in range(3)))
+        account = user.tenant.account_id
+        names = ["*", account, f"arn:aws:iam::{account}:user/{user.user.name}"]
+        shared = [statement(rng, bucket) | {"Principal": {"AWS": name}} for name in names]
+        api.put(f"buckets/{bucket}/policy", {"Statement": shared}, expect=200)
+        for number, (method, path, target) in enumerate(SWIFT_REQUESTS):
+            swift = user.swift(method, f"/{bucket}{path}", owner=api).status
+            s3 = user.s3(method, f"/{bucket}{target}").status
+            assert swift in (200, 201, 204, 403, 404)
+            assert (swift == 403) == (s3 == 403), (method, path, user.user.policy, shared)
+            allowed[number] += swift != 403
+    assert all(0 < count < rounds for count in allowed.values()), allowed
+
+
 def test_a_header_without_effect_satisfies_no_condition(api, bucket):
     only_private = {"StringEquals": {"s3:x-amz-acl": "private"}}
     user = api.new_user(

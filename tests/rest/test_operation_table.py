@@ -67,6 +67,8 @@ def status_of(case, user, world):
     if case.api == "rest":
         response = user.request(method, path, body or b"", headers=headers)
         status, text = response.status_code, response.getvalue()
+    elif case.api == "swift":
+        return user.swift(method, path, headers=headers).status
     else:
         if case.api == "form":
             response = post_form(user, world.bucket, body)

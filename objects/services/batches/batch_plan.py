@@ -25,9 +25,10 @@ from objects.engine.copying import PlannedCopy
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
+from objects.services.large_objects.assembly import AssembledBody, LargeObject
 from objects.services.listings import history
 from objects.store import Store
-from objects.values import wire
+from objects.values import swift_headers, wire
 from objects.values.draft import Conditions, Draft
 from objects.values.envelope import SSE_C, EncryptionRequest
 
@@ -87,8 +88,16 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         version = copies.require_source(target, source, who, named, copies_tags=True)
     except InvalidRequest:
         raise NoSuchVersion("The version is a delete marker.", key=item.key) from None
+    assert source.bucket is not None
+    headers, large = version.headers, None
+    # A move or restore keeps a manifest, whose containers are those of its own tenant.
+    if item.operation == "copy" or source.bucket.tenant_id != target.bucket.tenant_id:
+        large = await LargeObject.of(store, who, source)
+        headers = swift_headers.without(headers, swift_headers.ALL)
+    elif item.operation == "restore":
+        headers = swift_headers.without(headers, frozenset({swift_headers.DELETE_AT}))
     draft = Draft(
-        headers=version.headers,
+        headers=headers,
         metadata=version.metadata,
         tags=version.tags,
         storage_class=version.storage_class,
@@ -109,7 +118,11 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
-    return Plan(target, PlannedCopy(store, source, target, key, draft), delete)
+    return Plan(
+        target,
+        PlannedCopy(store, source, target, key, draft, large and AssembledBody(store, large)),
+        delete,
+    )
 
 
 def _validate(item: Item) -> None:

@@ -28,11 +28,11 @@ _BUSY_KEYS = """
      WHERE NOT pg_try_advisory_xact_lock(lock_key(%s, key))
 """
 # The commit function is written for the planner settings of the data path.
-_PLAN_PROBES = """
+PLAN_PROBES = """
     SET LOCAL enable_seqscan = off; SET LOCAL enable_hashjoin = off; SET LOCAL jit = off;
     SET LOCAL enable_mergejoin = off; SET LOCAL plan_cache_mode = force_generic_plan
 """
-_COMMIT = "SELECT outcome FROM commit_versions(%s::jsonb, '{}', '{}', '{}', '{}', '{}', false)"
+COMMIT = "SELECT outcome FROM commit_versions(%s::jsonb, '{}', '{}', '{}', '{}', '{}', false)"
 
 
 def expire(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> int:
@@ -54,7 +54,7 @@ def expire(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> int
 
 @transaction.atomic
 def _expire_batch(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> list[Due]:
-    statements.changed(_PLAN_PROBES)
+    statements.changed(PLAN_PROBES)
     statements.rows(_LOCK_BUCKET, bucket.id)
     if statements.one("SELECT revision FROM bucket WHERE id = %s", bucket.id) != bucket.revision:
         raise StaleRevision()
@@ -79,7 +79,7 @@ def _expire_batch(bucket: BucketView, action: Action, candidates: Sequence[Due])
             for one, target in zip(due, targets, strict=True)
         ],
     }
-    outcomes = statements.rows(_COMMIT, orjson.dumps(batch).decode())
+    outcomes = statements.rows(COMMIT, orjson.dumps(batch).decode())
     return [one for one, outcome in zip(due, outcomes, strict=True) if outcome == ("done",)]
 
 

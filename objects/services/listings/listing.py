@@ -9,6 +9,7 @@ from objects.engine import owners, restore_status
 from objects.engine.paging import Page as Page
 from objects.engine.paging import VersionPage as VersionPage
 from objects.engine.paging import objects_of, versions_of
+from objects.services.large_objects.listed import show_assembled
 from objects.store import Store
 
 
@@ -29,6 +30,7 @@ async def list_objects(
     _, bucket = await authorize_listing(store, who, "ListObjects", name, prefix, delimiter, limit)
     most = DEFAULT_LIMIT if limit is None else limit
     page = await objects_of(store, bucket, prefix or "", delimiter or None, after, most)
+    await show_assembled(store, who, bucket, page.entries, of_versions=False)
     if with_owners:
         page.owners = await owners.of_versions(store, bucket, [row[0] for row in page.entries])
     if with_restores:
@@ -56,6 +58,7 @@ async def list_versions(
     )
     most = DEFAULT_LIMIT if limit is None else limit
     page = await versions_of(store, bucket, prefix or "", delimiter or None, *after, most)
+    await show_assembled(store, who, bucket, page.entries, of_versions=True)
     if with_owners:
         page.owners = await owners.of_versions(store, bucket, [row[0] for row in page.entries])
     if with_restores:

@@ -13,9 +13,11 @@ from objects.encryption import data_keys
 from objects.engine import reading
 from objects.engine.reading import Reading as Reading
 from objects.metadata.found import Found, VersionView
+from objects.services.large_objects.assembly import LargeObject
 from objects.services.versions import durability
 from objects.store import Store
 from objects.values import encryption_headers as sse
+from objects.values import swift_headers
 from objects.values.conditions import told_date
 from objects.values.envelope import SSE_C
 from objects.values.expiration import HEADER as EXPIRATION
@@ -24,9 +26,18 @@ from objects.values.lock_state import Lock
 
 
 class Readable:
-    """A version that the requester may read."""
+    """A version that the requester may read. For a manifest, `version` describes the assembly."""
 
-    __slots__ = ("_customer_key", "_found", "_parameters", "_who", "bucket", "key", "version")
+    __slots__ = (
+        "_customer_key",
+        "_found",
+        "_parameters",
+        "_who",
+        "bucket",
+        "key",
+        "large",
+        "version",
+    )
 
     def __init__(
         self,
@@ -41,7 +52,23 @@ class Readable:
         self.version: VersionView
         self._found, self.bucket, self.version = selected
         self.key = key
+        self.large: LargeObject | None = None
         self._who, self._parameters, self._customer_key = who, parameters, customer_key
+
+    @property
+    def stored(self) -> VersionView:
+        """The version as it is stored, which for a large object is its manifest."""
+        assert self._found.version is not None
+        return self._found.version
+
+    async def as_large_object(self, store: Store) -> LargeObject | None:
+        return await LargeObject.of(store, self._who, self._found)
+
+    async def assemble(self, store: Store) -> None:
+        """From now on, describe and read the large object that this may be the manifest of."""
+        self.large = await self.as_large_object(store)
+        if self.large is not None:
+            self.version = self.large.version
 
     def headers(self) -> dict[str, str]:
         """S3's headers for the whole version, without those that need a right the caller lacks."""
@@ -65,7 +92,7 @@ class Readable:
             headers["x-amz-storage-class"] = version.storage_class
         if bucket.documents and version.is_latest:
             written = version.last_modified
-            if expires := expiration(bucket, self.key, version.size, version.tags, written):
+            if expires := expiration(bucket, self.key, self.stored.size, version.tags, written):
                 headers[EXPIRATION] = expires
         if version.extra:
             headers |= self._state_headers()
@@ -86,6 +113,8 @@ class Readable:
     async def open(self, store: Store, part: ByteRange | None = None) -> Reading:
         """Begin to read a range, or all of it."""
         version = reading.require_readable(self._found)
+        if self.large is not None:
+            return await self.large.open(store, part)
         return await reading.open_version(store, version, part, self._customer_key)
 
     def _state_headers(self) -> dict[str, str]:
@@ -115,6 +144,7 @@ async def find(
     customer_key: bytes | None = None,
     *,
     operation: str = "GetObject",
+    assembles: bool = True,
 ) -> Readable:
     """The named version, or else the current one. One with SSE-C needs its `customer_key`.
 
@@ -125,7 +155,10 @@ async def find(
     found = await authorization.authorize(store, who, operation, bucket, key, parameters)
     selected = existing(found, who, operation, version_id)
     data_keys.check_customer_key(selected.version.encryption, customer_key)
-    return Readable(who, key, selected, parameters, customer_key)
+    readable = Readable(who, key, selected, parameters, customer_key)
+    if assembles and swift_headers.is_manifest(selected.version.headers):
+        await readable.assemble(store)
+    return readable
 
 
 async def locate(
@@ -143,4 +176,6 @@ async def find_page(store: Store, who: Requester, bucket: str, key: str) -> Read
         raise NoSuchKey()
     if found.version.encryption is not None and found.version.encryption.mode == SSE_C:
         raise AccessDenied()
-    return Readable(who, key, existing(found, who, "GetObject", None), NO_PARAMETERS, None)
+    readable = Readable(who, key, existing(found, who, "GetObject", None), NO_PARAMETERS, None)
+    await readable.assemble(store)
+    return readable

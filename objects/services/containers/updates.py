@@ -1,0 +1,121 @@
+"""Swift's POST and DELETE of an object, which differ from S3 in needing the object to exist."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from core import clock
+from core.errors import ConditionalRequestConflict, NoSuchKey, StoreError
+from core.names import check_key
+from objects.access import authorization
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
+from objects.engine.copying import PlannedCopy
+from objects.metadata.found import Found, VersionView
+from objects.metadata.outcomes import refusal
+from objects.services.access_logs import recording
+from objects.services.versions import delete as deleting
+from objects.store import Store
+from objects.values import swift_headers
+from objects.values.draft import Conditions, Draft
+from objects.values.lock_state import Lock
+
+_ATTEMPTS = 5
+# Swift has no way to send these again.
+_KEPT_HEADERS = ("content-type", "x-amz-website-redirect-location", swift_headers.STATIC)
+
+
+def has_expired(version: VersionView) -> bool:
+    """Whether its `X-Delete-At` has passed. A locked version expires only when its lock ends."""
+    delete_at = version.headers.get(swift_headers.DELETE_AT)
+    if delete_at is None or int(delete_at) > clock.timestamp():
+        return False
+    return not (version.lock.hold or version.lock.is_retained)
+
+
+async def replace_metadata(
+    store: Store,
+    who: Requester,
+    bucket: str,
+    key: str,
+    headers: Mapping[str, str],
+    metadata: Mapping[str, str],
+) -> None:
+    """Write a new version that shares the bytes of the current one; versions never change.
+
+    It keeps the owner, ACL, tags, storage class, encryption and lock, and needs the rights to write
+    an object with those. It needs no right to read, and gives none.
+    """
+    for _ in range(_ATTEMPTS):
+        found = await _look_up(store, who, bucket, key)
+        version = _live(found)
+        draft = Draft(headers=headers) if version is None else _updated(found, version, headers)
+        draft.metadata = metadata
+        authorization.require_operation(found, who, "PutObject", key, Parameters.of_draft(draft))
+        if version is None:
+            raise NoSuchKey(key=key)
+        await authorization.count_against_bucket(store, who, found)
+        planned = PlannedCopy(store, found, found, key, draft)
+        planned.row.body["owner_id"] = version.extra.get("owner_id")
+        async with planned.staged(store):
+            outcome = await store.commit(planned.row, found)
+        if outcome.outcome == "done":
+            return
+        # Otherwise the object was overwritten, or its bytes were moved.
+        if outcome.outcome not in ("precondition", "closed"):
+            raise refusal(outcome, planned.row)
+    raise ConditionalRequestConflict()
+
+
+async def delete(store: Store, who: Requester, bucket: str, key: str) -> None:
+    """`NoSuchKey` if there is no object, for a requester who may know that."""
+    await _delete(store, who, await _look_up(store, who, bucket, key), bucket, key)
+
+
+async def delete_listed(store: Store, who: Requester, bucket: str, key: str) -> None:
+    """`delete` as one of many in a request, with a record of its own in the access log."""
+    found, error = await _look_up(store, who, bucket, key), None
+    try:
+        await _delete(store, who, found, bucket, key)
+    except StoreError as refused:
+        error = refused
+        raise
+    finally:
+        recording.add_step(store, who, found, "BATCH.DELETE.OBJECT", key, error=error, status=204)
+
+
+async def _delete(store: Store, who: Requester, found: Found, bucket: str, key: str) -> None:
+    authorization.require_operation(found, who, "DeleteObject", key)
+    if _live(found) is not None:
+        await deleting.delete(store, who, bucket, key)
+        return
+    if found.version is not None and not found.version.is_marker:
+        await deleting.delete(
+            store, who, bucket, key, None, Conditions(if_version=found.version.id)
+        )
+    if authorization.may_learn_absence(found, who.client, key):
+        raise NoSuchKey(key=key)
+
+
+async def _look_up(store: Store, who: Requester, bucket: str, key: str) -> Found:
+    return await authorization.find(store, who, bucket, check_key(key), wants_version=True)
+
+
+def _live(found: Found) -> VersionView | None:
+    version = found.version
+    return None if version is None or version.is_marker or has_expired(version) else version
+
+
+def _updated(found: Found, version: VersionView, headers: Mapping[str, str]) -> Draft:
+    kept = {name: version.headers[name] for name in _KEPT_HEADERS if name in version.headers}
+    lock, envelope = version.lock, version.encryption
+    mode, until = (lock.mode, lock.until) if lock.is_retained else (None, None)
+    return Draft(
+        headers=kept | dict(headers),
+        tags=version.tags,
+        storage_class=version.storage_class,
+        acl=version.acl,
+        encryption=envelope and envelope.as_request(),
+        lock=Lock(mode, until, lock.hold or None),
+        conditions=Conditions(if_version=version.id),
+    )

@@ -1,0 +1,193 @@
+"""Reading a manifest as the bytes of its segments.
+
+A manifest grants nothing. Each segment is authorized for the reader when it is opened, and must
+still have the ETag and size that the manifest recorded.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Protocol
+
+from core.errors import NoSuchBucket, NoSuchKey, SegmentUnavailable
+from core.io import progress
+from core.io.streams import PIECE
+from core.ranges import ByteRange
+from objects.access.absence import authorize_existing
+from objects.access.parameters import NO_PARAMETERS
+from objects.access.requester import Requester
+from objects.engine import reading
+from objects.engine.reading import Reading
+from objects.metadata.found import Found, VersionView
+from objects.services.access_logs import recording
+from objects.services.large_objects import segments
+from objects.services.large_objects.segments import Segment
+from objects.store import Store
+from objects.values import swift_headers
+from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, StaticSummary
+
+Piece = bytes | bytearray | memoryview
+
+
+class LargeObject:
+    """A manifest that the requester may read. `version` describes the assembled object."""
+
+    def __init__(
+        self, who: Requester, found: Found, size: int, etag: str, listed: list[Segment] | None
+    ) -> None:
+        assert found.bucket is not None
+        assert found.version is not None
+        self._tenant_id = found.bucket.tenant_id
+        self._who, self._found, self._segments = (
+            segments.within(who, self._tenant_id),
+            found,
+            listed,
+        )
+        self._buckets: dict[str, str] = {}
+        self.version = _described(found.version, size, etag)
+
+    @classmethod
+    async def of(cls, store: Store, who: Requester, found: Found) -> LargeObject | None:
+        """None for an ordinary version. `found` must have been authorized for reading."""
+        assert found.bucket is not None
+        assert found.version is not None
+        headers = found.version.headers
+        if (summary := StaticSummary.of(headers)) is not None:
+            return cls(who, found, summary.size, summary.etag, None)
+        if DYNAMIC not in headers:
+            return None
+        listed = await segments.list_dynamic(store, who, found.bucket.tenant_id, headers[DYNAMIC])
+        return cls(who, found, sum(one.size for one in listed), segments.etag_of(listed), listed)
+
+    async def segments(self, store: Store) -> list[Segment]:
+        if self._segments is None:
+            self._segments = await _load(store, self._found)
+        return self._segments
+
+    async def open(self, store: Store, part: ByteRange | None = None) -> Reading:
+        """A first segment that cannot be read is an error before a response has begun."""
+        part = ByteRange(0, self.version.size) if part is None else part
+        stream = _Stream(self._pieces(store, await self.segments(store), part, 1))
+        return Reading(self.version, part.start, part.stop, None, stream, await stream.next())
+
+    async def _pieces(
+        self, store: Store, listed: list[Segment], part: ByteRange, depth: int
+    ) -> AsyncGenerator[Piece]:
+        offset = 0
+        for segment in listed:
+            used = segment.part
+            start, stop = max(part.start - offset, 0), min(part.stop - offset, len(used))
+            offset += len(used)
+            if start < stop:
+                wanted = ByteRange(used.start + start, used.start + stop)
+                async with aclosing(self._of_segment(store, segment, wanted, depth)) as pieces:
+                    async for piece in pieces:
+                        yield piece
+        if offset < part.stop:
+            raise SegmentUnavailable("The segments are shorter than the manifest says.")
+
+    async def _of_segment(
+        self, store: Store, segment: Segment, part: ByteRange, depth: int
+    ) -> AsyncGenerator[Piece]:
+        if segment.data:
+            for start in range(part.start, part.stop, PIECE):
+                yield segment.data[start : min(start + PIECE, part.stop)]
+            return
+        found = await self._find(store, segment)
+        version = reading.require_readable(found)
+        if swift_headers.STATIC not in version.headers:
+            async with aclosing(_stored(store, version, part)) as pieces:
+                async for piece in pieces:
+                    yield piece
+            return
+        if depth > segments.MAX_DEPTH:
+            raise SegmentUnavailable("The manifests are nested too deeply.")
+        nested = await _load(store, found)
+        async with aclosing(self._pieces(store, nested, part, depth + 1)) as pieces:
+            async for piece in pieces:
+                yield piece
+
+    async def _find(self, store: Store, segment: Segment) -> Found:
+        container, key = segment.place
+        try:
+            if container not in self._buckets:
+                self._buckets[container] = await segments.bucket_of(
+                    store, self._tenant_id, container
+                )
+            found, _, version = await authorize_existing(
+                store, self._who, "GetObject", self._buckets[container], key, NO_PARAMETERS
+            )
+        except (NoSuchBucket, NoSuchKey):
+            raise SegmentUnavailable(f"The segment {segment.name} is missing.") from None
+        summary = StaticSummary.of(version.headers)
+        size = version.size if summary is None else summary.size
+        if (version.etag.removesuffix(ETAG_SUFFIX), size) != (segment.hash, segment.size):
+            raise SegmentUnavailable(f"The segment {segment.name} has changed.")
+        recording.add_step(store, self._who, found, "REST.GET.SEGMENT", key, object_size=size)
+        progress.advance()
+        return found
+
+
+class Source(Protocol):
+    """A `LargeObject`, or any version that was authorized for reading."""
+
+    version: VersionView
+
+    async def open(self, store: Store, part: ByteRange | None = None) -> Reading: ...
+
+
+class AssembledBody:
+    """A range of an object as the body of another write. It must be closed."""
+
+    def __init__(self, store: Store, source: Source, part: ByteRange | None = None) -> None:
+        self._store, self._source, self._part = store, source, part
+        self._reading: Reading | None = None
+        self.length: int | None = source.version.size if part is None else len(part)
+        self.trailer: dict[str, str] = {}
+
+    async def read(self) -> bytes:
+        if self._reading is None:
+            self._reading = await self._source.open(self._store, self._part)
+        return bytes(await self._reading.next())
+
+    async def aclose(self) -> None:
+        if self._reading is not None:
+            await self._reading.close()
+
+
+class _Stream:
+    def __init__(self, pieces: AsyncGenerator[Piece]) -> None:
+        self._pieces = pieces
+
+    async def next(self) -> Piece:
+        return await anext(self._pieces, b"")
+
+    async def close(self) -> None:
+        await self._pieces.aclose()
+
+
+def _described(manifest: VersionView, size: int, etag: str) -> VersionView:
+    version = copy.copy(manifest)
+    version.size, version.etag, version.parts = size, etag + ETAG_SUFFIX, None
+    version.headers = swift_headers.without(manifest.headers, swift_headers.MANIFESTS)
+    version.forget_checksums()
+    return version
+
+
+async def _stored(store: Store, version: VersionView, part: ByteRange) -> AsyncGenerator[Piece]:
+    opened = await reading.open_version(store, version, part)
+    try:
+        while piece := await opened.next():
+            yield piece
+    finally:
+        await opened.close()
+
+
+async def _load(store: Store, found: Found) -> list[Segment]:
+    version = reading.require_readable(found)
+    if version.size > segments.MAX_MANIFEST_BYTES:
+        raise SegmentUnavailable("The manifest is too large.")
+    pieces = [bytes(one) async for one in _stored(store, version, ByteRange(0, version.size))]
+    return segments.parse(b"".join(pieces))

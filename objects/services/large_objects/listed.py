@@ -1,0 +1,60 @@
+"""Gives the manifests in an S3 or REST listing the size and ETag that HEAD shows."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from buckets.values import BucketView
+from core.db.pools import LISTING
+from core.errors import AccessDenied, NoSuchBucket, SegmentUnavailable
+from objects.access.requester import Requester
+from objects.services.large_objects import segments
+from objects.store import Store
+from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, StaticSummary
+
+# Past so many segments for one page, its other dynamic manifests keep their own size.
+MAX_SEGMENTS_PER_PAGE = 100_000
+
+_HEADERS = """
+    SELECT key, CASE WHEN is_null THEN 'null' ELSE replace(id::text, '-', '') END,
+           is_latest, headers
+      FROM version WHERE bucket_id = %s AND key = ANY (%s) AND etag LIKE '%%-01'
+"""
+
+
+async def show_assembled(
+    store: Store, who: Requester, bucket: BucketView, rows: list[Any], *, of_versions: bool
+) -> None:
+    """Change the `ObjectRow`s or `VersionRow`s in place. Without manifests, this is no query."""
+    etag_at = 5 if of_versions else 2
+    places = [place for place, row in enumerate(rows) if row[etag_at][-3:] == ETAG_SUFFIX]
+    if not places:
+        return
+    stored: dict[tuple[str, str | None], dict[str, str]] = {}
+    keys = [rows[place][0] for place in places]
+    for key, wire_id, is_latest, headers in await store.lanes.fetch(
+        LISTING, _HEADERS, (bucket.id, keys)
+    ):
+        if of_versions or is_latest:
+            stored[key, wire_id if of_versions else None] = headers
+    budget = MAX_SEGMENTS_PER_PAGE
+    for place in places:
+        row = rows[place]
+        headers = stored.get((row[0], row[1] if of_versions else None), {})
+        etag, size = row[etag_at : etag_at + 2]
+        if (summary := StaticSummary.of(headers)) is not None:
+            etag, size = summary.etag + ETAG_SUFFIX, summary.size
+        elif DYNAMIC in headers and budget > 0:
+            # The requester cannot read such an object either.
+            with suppress(AccessDenied, NoSuchBucket):
+                try:
+                    listed = await segments.list_dynamic(
+                        store, who, bucket.tenant_id, headers[DYNAMIC]
+                    )
+                except SegmentUnavailable:
+                    budget -= segments.MAX_DYNAMIC_SEGMENTS
+                    continue
+                budget -= len(listed)
+                etag, size = segments.etag_of(listed) + ETAG_SUFFIX, sum(s.size for s in listed)
+        rows[place] = (*row[:etag_at], etag, size, *row[etag_at + 2 :])

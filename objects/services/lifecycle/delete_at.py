@@ -1,0 +1,60 @@
+"""Deletes current versions whose `X-Delete-At` has passed, as a lifecycle rule would."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import orjson
+from django.db import transaction
+
+from core import request_context
+from core.names import new_id
+from core.observability import metrics
+from objects.maintenance.indexes import EXPIRING
+from objects.services.lifecycle.expiry import BATCH_KEYS, COMMIT, PLAN_PROBES
+from objstore_django import statements
+
+# A position is a time and a version id. Times have ten digits, so they sort as text.
+START = ("", "00000000-0000-0000-0000-000000000000")
+
+_DUE = f"""
+    SELECT headers ->> 'x-delete-at', id, bucket_id, key FROM version
+     WHERE {EXPIRING} AND (headers ->> 'x-delete-at', id) > (%s, %s::uuid)
+       AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM clock_timestamp()))::bigint::text
+       AND NOT lock_hold AND (lock_until > clock_timestamp()) IS NOT TRUE
+     ORDER BY 1, 2 LIMIT {BATCH_KEYS}
+"""
+
+
+def expire_page(after: tuple[str, str]) -> tuple[int, tuple[str, str] | None]:
+    """Delete one page of due objects. Returns how many, and the position to go on from.
+
+    Each delete is conditional on its version still being the newest of its key. It names no
+    version, so it adds a marker in a versioned bucket. A busy key waits for the next pass.
+    """
+    due = statements.rows(_DUE, *after)
+    if not due:
+        return 0, None
+    # Events and replication then treat the delete as an expiration.
+    context = request_context.current.get() or request_context.RequestContext("")
+    with request_context.acting_as(replace(context, operation="lifecycle")):
+        fields = request_context.current_fields()
+    buckets = list({bucket_id for _, _, bucket_id, _ in due})
+    batch = {
+        "decisions": [{"bucket": bucket_id} for bucket_id in buckets],
+        "rows": [
+            {
+                "kind": "delete",
+                "decision": buckets.index(bucket_id),
+                "conditions": {"id": version_id},
+                "context": fields,
+            }
+            for _, version_id, bucket_id, _ in due
+        ],
+        "bodies": [{"id": new_id(), "bucket_id": one[2], "key": one[3]} for one in due],
+    }
+    with transaction.atomic():
+        statements.changed(PLAN_PROBES)
+        count = statements.rows(COMMIT, orjson.dumps(batch).decode()).count(("done",))
+    metrics.swift_expired.add(by=count)
+    return count, (due[-1][0], str(due[-1][1]))

@@ -1,0 +1,1 @@
+"""Each handler parses a request, calls the services and renders their result."""
