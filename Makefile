@@ -14,7 +14,7 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-quick test-extended lint types format bench chaos cluster-test deploy-check clients conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-quick test-extended lint types format bench chaos cluster-test deploy-check clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -51,7 +51,7 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 	@echo "Installing the clients that the tests try"
 	@$(PYTHON) -m pip install --quiet --disable-pip-version-check --prefer-binary -r requirements/clients.txt
 	@$(PYTHON) -m tests.clients.installed s3fs
-	-@$(PYTHON) -m tests.clients.installed s5cmd vault
+	-@$(PYTHON) -m tests.clients.installed s5cmd vault rclone
 	@touch $@
 
 venv-test: $(VENV)/.installed-clients
@@ -100,6 +100,12 @@ clients: $(VENV)/.installed-clients ## Test real clients, including rclone, rest
 conformance: venv ## Run a public S3 suite against a temporary store: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"]
 	@[ -n "$(SUITE)" ] && [ -n "$(KIT)" ] || { echo "make conformance SUITE=<bare git directory of the suite> KIT=<directory of run_s3tests.sh> [ARGS=\"-g copy -n 2\"]" >&2; exit 2; }
 	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)"
+
+swift-conformance: venv ## Run Swift's functional tests against a temporary store: SUITE=<checkout of openstack/swift> [ARGS="-k Slo"]
+	@[ -f "$(SUITE)/test/functional/tests.py" ] || { echo "make swift-conformance SUITE=<checkout of openstack/swift> [ARGS=\"-k Slo\"]" >&2; exit 2; }
+	$(PYTHON) -m venv $(VENV)/swift-suite
+	$(VENV)/swift-suite/bin/pip install --quiet --disable-pip-version-check --prefer-binary -r "$(SUITE)/requirements.txt" pbr setuptools pytest python-swiftclient boto3
+	$(PYTHON) -m tests.swift.suite $(VENV)/swift-suite/bin/python "$(SUITE)" --arguments="$(ARGS)"
 
 $(VENV)/fuzz/bin/schemathesis: $(STAMP)
 	$(PYTHON) -m venv $(VENV)/fuzz

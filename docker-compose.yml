@@ -115,13 +115,24 @@ services:
       interval: 5s
       retries: 24
 
+  # Off unless you run: docker compose --profile swift up
+  swift:
+    <<: *store
+    profiles: [swift]
+    depends_on: *after-journal
+    command: ["python", "-m", "objstore_site.serve", "swift", "--with-metrics"]
+    environment:
+      <<: *environment
+      OBJSTORE_SWIFT_PORT: "8080"
+    ports: ["127.0.0.1:${OBJSTORE_SWIFT_PORT:-8080}:8080"]
+
   console:
     <<: *store
     depends_on: *after-journal
     command: ["python", "-m", "objstore_site.serve", "console", "--with-metrics"]
     environment:
       <<: *environment
-      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal
+      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal${OBJSTORE_SWIFT_PORT:+,swift}
     ports: ["127.0.0.1:${OBJSTORE_CONSOLE_PORT:-9001}:9001"]
 
   dispatcher:

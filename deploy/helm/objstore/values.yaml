@@ -32,6 +32,10 @@ roles:
     port: 9000
     autoscaling: {min: 2, max: 10, cpuPercent: 70}
     resources: {requests: {cpu: "2", memory: 1Gi}}
+  # swift:
+  #   args: [swift, --swift-port, "8080"]
+  #   port: 8080
+  #   replicas: 2
   worker:
     args: [worker, --pool, storage]
     autoscaling: {min: 2, max: 10, cpuPercent: 70}
