@@ -78,7 +78,7 @@ async def dispatch(request: Request, store: Store) -> Response:
     )
     await admission.admit(store, request.who, request.bucket or None)
     capabilities.refuse_unsupported(request)
-    needs_bucket = request.container and name not in ("PutContainer", "BulkDelete")
+    needs_bucket = request.container and name not in ("PutContainer", "BulkDelete", "CopyObject")
     if needs_bucket and not request.bucket:
         # Raises the error that this requester may see, unless the container has just been created.
         request.bucket = await container_service.bucket_name(

@@ -68,7 +68,7 @@ def port(raw: str) -> int:
 
 
 def optional_port(raw: str) -> int | None:
-    return port(raw) if raw else None
+    return port(raw or "0") or None
 
 
 def token_lifetime(raw: str) -> float:

@@ -51,7 +51,7 @@ def _page(entries: list[ContainerEntry], query: ListQuery) -> list[listings.Item
             "name": name,
             "count": entry.objects,
             "bytes": entry.size_bytes,
-            "last_modified": listings.listed_time(entry.last_modified),
+            "last_modified": listings.listed_time(entry.last_modified.replace(microsecond=0)),
             "storage_policy": STORAGE_POLICY,
         }
     return list(items.values())[: query.limit]

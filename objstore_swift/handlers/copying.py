@@ -6,6 +6,7 @@ from contextlib import aclosing
 from dataclasses import replace
 from urllib.parse import quote
 
+from core import clock
 from core.errors import InvalidArgument, PreconditionFailed
 from objects.services import copy
 from objects.services.containers import accounts, containers, manifests
@@ -46,6 +47,10 @@ async def put(request: Request, store: Store) -> Response:
     reader = replace(request.who, confined_to=tenant_id)
     bucket = await containers.bucket_name(store, reader, tenant_id, container)
     source = await reading.find(request, store, reader, bucket, key)
+    if not request.bucket:  # as in Swift, an error about the source comes first
+        request.bucket = await containers.bucket_name(
+            store, request.who, request.tenant_id, request.container
+        )
     version = source.version
     conditions = {
         f"x-amz-copy-source-{name}": request.headers[name]
@@ -98,6 +103,8 @@ async def _draft(request: Request, store: Store, source: Readable) -> Draft:
         source.version.headers, frozenset({swift_headers.STATIC, _REDIRECT})
     )
     inherited = source.version.metadata
+    if int(kept.get(swift_headers.DELETE_AT, 0)) <= clock.timestamp():
+        kept.pop(swift_headers.DELETE_AT, None)  # only its lock has kept the source
     if is_true(request.headers.get("x-fresh-metadata")):
         names = kept.keys() & {"content-type", swift_headers.DYNAMIC}
         kept, inherited = {name: kept[name] for name in names}, {}

@@ -98,8 +98,8 @@ def test_rclone(live, tree):
     rclone("check", "up", ":swift:rclone")
     listed = live.s3.list_objects_v2(Bucket="rclone")["Contents"]
     assert {one["Key"]: one["Size"] for one in listed} == {k: len(v) for k, v in FILES.items()}
-    upload_in_parts(live, "rclone")
     rclone("move", ":swift:rclone", ":swift:Moved")
+    upload_in_parts(live, live.swift.head_container("Moved")["x-objstore-bucket"])
     rclone("touch", ":swift:Moved/big")
     rclone("copy", ":swift:Moved", "down")
     assert files_in(tree / "down") == FILES | {"parts": b"from S3"}

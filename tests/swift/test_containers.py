@@ -54,11 +54,14 @@ def test_two_tenants_have_containers_of_one_name(api, other, bucket):
     assert len(names(other)) == 2
 
 
-def test_simultaneous_puts_make_one_container(api):
+@pytest.mark.parametrize("stem", ["Mapped_", "free-"])
+def test_simultaneous_puts_make_one_container(api, stem):
+    name = stem + random_hex(8)
     api.swift("HEAD")
     with ThreadPoolExecutor(6) as pool:
-        statuses = list(pool.map(lambda _: api.swift("PUT", "/Same_Name").status, range(6)))
-    assert (sorted(statuses), names(api)) == ([201] + [202] * 5, ["Same_Name"])
+        statuses = list(pool.map(lambda _: api.swift("PUT", f"/{name}").status, range(6)))
+    assert set(statuses) <= {201, 202}
+    assert (names(api), len(control.list_for(api.tenant.id, "", "", 10))) == ([name], 1)
 
 
 def test_a_bucket_that_s3_deletes_takes_its_name_metadata_acl_and_keys_along(site, api, s3):

@@ -176,3 +176,15 @@ def test_stored_manifests_have_the_released_format(api, bucket, segments):
         manifest_md5=""
     )
     assert version.etag == golden["etag"]
+
+
+def test_a_segments_container_inherits_encryption_and_lock(api, s3, versioned):
+    retention = {"Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
+    lock = {"ObjectLockEnabled": "Enabled"} | retention
+    s3.put_object_lock_configuration(Bucket=versioned, ObjectLockConfiguration=lock)
+    api.put(f"buckets/{versioned}/encryption", {"algorithm": "AES256"}, expect=200)
+    api.new_user(allow("s3:CreateBucket")).swift("PUT", f"/{versioned}_segments", expect=403)
+    stored = versions(put_segments(api, f"{versioned}_segments"))
+    assert [(one.lock_mode, one.encryption["mode"]) for one in stored] == [
+        ("GOVERNANCE", "AES256")
+    ] * 2

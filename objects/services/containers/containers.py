@@ -12,7 +12,9 @@ from django.db import transaction
 from buckets import containers, control
 from buckets.configuration.acl import ALL_USERS, Acl, Grant
 from buckets.configuration.container import ContainerAcl, ContainerMetadata
-from buckets.models import BucketDocument
+from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.object_lock import DefaultRetention
+from buckets.models import ENABLED, BucketDocument
 from buckets.values import BucketView
 from core.errors import (
     AccessDenied,
@@ -26,6 +28,7 @@ from objects.access import authorization
 from objects.access.listings import authorize_listing
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
+from objects.access.screening import screen
 from objects.engine import bucket_changes
 from objects.engine import containers as queries
 from objects.engine.containers import ListedObject as ListedObject
@@ -37,6 +40,8 @@ from tenants import audit
 
 _ATTEMPTS = 3
 _CORS_PREFIX = "access-control-"
+# What clients append to a container's name for its segments. Both have the same length.
+_SEGMENTS_SUFFIXES = ("_segments", "+segments")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -84,20 +89,21 @@ async def create(
     containers.check_name(container)
     await _require_member(store, who, tenant)
     assert tenant is not None
+    is_usable = is_bucket_name(container) and container not in RESERVED_BUCKETS
     for _ in range(_ATTEMPTS):
+        # Before the map is read, or a bucket that the tenant has just created would be shadowed.
+        is_free = is_usable and (await store.look(Question(None, container))).bucket is None
         if (name := await queries.bucket_name(store, tenant, container)) is not None:
             await authorization.authorize(store, who, "CreateBucket", name)
             if changes != Changes():
                 await update(store, who, name, changes)
             return name, False
-        name = container
-        is_usable = is_bucket_name(name) and name not in RESERVED_BUCKETS
-        if not is_usable or (await store.look(Question(None, name))).bucket is not None:
-            name = containers.generated_bucket_name(container)
+        name = container if is_free else containers.generated_bucket_name(container)
         found = await authorization.authorize(store, who, "CreateBucket", name)
         if found.bucket is None:
+            parent = await _parent(store, who, tenant, container)
             try:
-                await store.control(_create, who, found, container, changes)
+                await store.control(_create, who, found, container, changes, parent)
             except (BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket):
                 continue  # another request has taken the bucket's name or the container's
             return name, True
@@ -165,11 +171,39 @@ async def _describe(store: Store, who: Requester, found: Found) -> Container:
     return await store.ask(read)
 
 
+async def _parent(store: Store, who: Requester, tenant: UUID, container: str) -> BucketView | None:
+    """The container whose segments this one is named for, if there is one."""
+    if not container.endswith(_SEGMENTS_SUFFIXES):
+        return None
+    name = await queries.bucket_name(store, tenant, container[: -len(_SEGMENTS_SUFFIXES[0])])
+    if name is None:
+        return None
+    found = await authorization.find(store, who, name)
+    if found.bucket is not None and found.bucket.object_lock:
+        # Otherwise the right to create buckets would be enough to store undeletable data.
+        screen(found, who, "PutObject", "")
+    return found.bucket
+
+
+def _inherit_protection(bucket: BucketView, parent: BucketView, actor: str) -> None:
+    """Clients create a segments container unasked, and the bytes of large objects go there."""
+    if (encryption := parent.configuration.get(BucketEncryption)) is not None:
+        control.put_document(bucket.id, encryption.KIND, encryption.dumps(), actor=actor)
+    if parent.versioning == ENABLED:
+        control.set_versioning(bucket.id, ENABLED, actor=actor)
+    if parent.object_lock:
+        control.set_object_lock(bucket.id, parent.configuration.get(DefaultRetention), actor=actor)
+
+
 @transaction.atomic
-def _create(who: Requester, found: Found, container: str, changes: Changes) -> None:
+def _create(
+    who: Requester, found: Found, container: str, changes: Changes, parent: BucketView | None
+) -> None:
     """Nothing is created if one of the changes is refused."""
     mapped = None if container == found.question.bucket else container
     bucket = bucket_changes.create(found, container_name=mapped)
+    if parent is not None:
+        _inherit_protection(bucket, parent, bucket_changes.actor_of(found))
     if changes != Changes():
         _apply(who, found, bucket, changes)
 

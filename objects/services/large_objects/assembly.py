@@ -58,7 +58,12 @@ class LargeObject:
             return cls(who, found, summary.size, summary.etag, None)
         if DYNAMIC not in headers:
             return None
-        listed = await segments.list_dynamic(store, who, found.bucket.tenant_id, headers[DYNAMIC])
+        try:
+            listed = await segments.list_dynamic(
+                store, who, found.bucket.tenant_id, headers[DYNAMIC]
+            )
+        except NoSuchBucket:
+            raise NoSuchKey("The container of the object's segments does not exist.") from None
         return cls(who, found, sum(one.size for one in listed), segments.etag_of(listed), listed)
 
     async def segments(self, store: Store) -> list[Segment]:

@@ -79,7 +79,7 @@ async def bucket_of(store: Store, tenant_id: UUID, container: str) -> str:
     """Segments are always in the account of their manifest."""
     name = await containers.bucket_name(store, tenant_id, container)
     if name is None:
-        raise NoSuchBucket("The container of the segments does not exist.")
+        raise NoSuchBucket()
     return name
 
 
