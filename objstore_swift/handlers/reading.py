@@ -98,8 +98,10 @@ async def wanted_ranges(
 
 
 def _judge(request: Request, version: VersionView, etag: str) -> None:
-    modified = version.last_modified
-    judge_read(request.headers, etag=etag, last_modified=modified, now=_END_OF_TIME, repeated=())
+    """In Swift, If-Unmodified-Since also counts beside If-Match."""
+    sent, modified = request.headers, version.last_modified
+    for headers in ({"if-unmodified-since": sent.get("if-unmodified-since", "")}, sent):
+        judge_read(headers, etag=etag, last_modified=modified, now=_END_OF_TIME, repeated=())
 
 
 def _headers(readable: Readable) -> dict[str, str]:
