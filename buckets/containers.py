@@ -115,7 +115,7 @@ def visible_keys(tenant_id: UUID, bucket_id: UUID | None, caller: Caller | None)
     """Whoever knows a key can act as the user who set it, so only that user and root see it."""
     if caller is None:
         return {}
-    rows = TempUrlKey.objects.filter(tenant_id=tenant_id, bucket_id=bucket_id)
+    rows = TempUrlKey.objects.filter(Q(tenant_id=tenant_id, bucket_id=bucket_id))
     mine = Q(access_key__user__tenant_id=caller.tenant_id)
     if not caller.is_root:
         mine &= Q(user_id=caller.user_id)

@@ -107,7 +107,7 @@ SWIFT_REQUESTS = [
 
 
 def test_swift_under_generated_policies(api, other, bucket):
-    rng, allowed, rounds = random.Random(2), Counter(), 30
+    rng, allowed, rounds = random.Random(1), Counter(), 30
     api.put(f"buckets/{bucket}/objects/a/kept", headers=TAGGED, expect=200)
     for _ in range(rounds):
         user = rng.choice([api, api, other]).new_user(*(statement(rng, bucket) for _ in range(3)))
