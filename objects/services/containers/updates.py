@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from core import clock
-from core.errors import ConditionalRequestConflict, NoSuchKey, StoreError
+from core.errors import AccessDenied, ConditionalRequestConflict, NoSuchKey, StoreError
 from core.names import check_key
 from objects.access import authorization
-from objects.access.parameters import Parameters
+from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
 from objects.engine.copying import PlannedCopy
 from objects.metadata.found import Found, VersionView
@@ -51,7 +51,7 @@ async def replace_metadata(
         version = _live(found)
         draft = Draft(headers=headers) if version is None else _updated(found, version, headers)
         draft.metadata = metadata
-        authorization.require_operation(found, who, "PutObject", key, Parameters.of_draft(draft))
+        _require(found, who, "PutObject", key, Parameters.of_draft(draft))
         if version is None:
             raise NoSuchKey(key=key)
         await authorization.count_against_bucket(store, who, found)
@@ -85,7 +85,7 @@ async def delete_listed(store: Store, who: Requester, bucket: str, key: str) -> 
 
 
 async def _delete(store: Store, who: Requester, found: Found, bucket: str, key: str) -> None:
-    authorization.require_operation(found, who, "DeleteObject", key)
+    _require(found, who, "DeleteObject", key, NO_PARAMETERS)
     if _live(found) is not None:
         await deleting.delete(store, who, bucket, key)
         return
@@ -99,6 +99,16 @@ async def _delete(store: Store, who: Requester, found: Found, bucket: str, key: 
 
 async def _look_up(store: Store, who: Requester, bucket: str, key: str) -> Found:
     return await authorization.find(store, who, bucket, check_key(key), wants_version=True)
+
+
+def _require(
+    found: Found, who: Requester, operation: str, key: str, parameters: Parameters
+) -> None:
+    """A denied read of a missing object may be a 404, but a denied write is always a 403."""
+    try:
+        authorization.require_operation(found, who, operation, key, parameters)
+    except NoSuchKey:
+        raise AccessDenied() from None
 
 
 def _live(found: Found) -> VersionView | None:
