@@ -127,7 +127,7 @@ async def copy_part(
         part,
         source_key=options.source_key,
         customer_key=customer_key,
-        assembled=large and AssembledBody(store, large, part),
+        assembled=AssembledBody(store, large, part) if large else None,
     )
     return Copied(written, version.size if part is None else len(part), _shown_version(found))
 

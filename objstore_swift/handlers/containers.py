@@ -23,7 +23,7 @@ async def head(request: Request, store: Store) -> Response:
 async def get(request: Request, store: Store) -> Response:
     query = listings.parse_query(request)
     container, rows = await containers.list_objects(store, request.who, request.bucket, query)
-    items = [{"subdir": row} if isinstance(row, str) else _item(row) for row in rows]
+    items = [_item(row) for row in rows]
     return listings.render(request, _headers(container) if container else {}, items)
 
 
@@ -73,8 +73,10 @@ def _headers(container: Container) -> dict[str, str]:
     }
 
 
-def _item(row: ListedObject) -> listings.Item:
+def _item(row: ListedObject | str) -> listings.Item:
     """As in Swift, a dynamic large object is listed with the size of its manifest."""
+    if isinstance(row, str):
+        return {"subdir": row}
     item: listings.Item = {
         "name": row.key,
         "hash": row.etag.removesuffix(ETAG_SUFFIX),

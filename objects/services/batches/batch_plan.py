@@ -120,7 +120,9 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
     return Plan(
         target,
-        PlannedCopy(store, source, target, key, draft, large and AssembledBody(store, large)),
+        PlannedCopy(
+            store, source, target, key, draft, AssembledBody(store, large) if large else None
+        ),
         delete,
     )
 
