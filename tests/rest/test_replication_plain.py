@@ -324,3 +324,13 @@ def test_after_a_rebuild_another_object_of_the_same_size_is_not_taken_for_ours(p
     FeedCursor.objects.filter(name=backlog.CONSUMER).delete()
     pair.run()
     assert [one == LARGE for one in pair.there()] == ([False] if is_deleted else [False, True])
+
+
+def test_a_swift_manifest_is_refused_instead_of_sent_as_the_objects_bytes(pair):
+    pair.link()
+    manifest = {"x-object-manifest": f"{pair.bucket}/segments/"}
+    pair.api.swift("PUT", f"/{pair.bucket}/big", headers=manifest, expect=201)
+    pair.api.swift("PUT", f"/{pair.bucket}/small", b"data", {"x-delete-after": "1000"}, expect=201)
+    pair.run()
+    assert [row["Key"] for row in pair.listed()] == ["small"]
+    assert "Swift large object" in Transfer.objects.get(key="big").last_error

@@ -52,9 +52,9 @@ config = SimpleNamespace(s3=s3, proxy=SimpleNamespace(trusted=()))
 if "patient" in sys.argv:
     # Whoever dies after the first died young, and is replaced in an hour.
     gateway.AGAIN_AFTER_S = gateway.LONGEST_AGAIN_AFTER_S = gateway.SETTLED_AFTER_S = 3600.0
-listener = gateway._listen(config)
+listener = gateway._listen(config.s3.host, config.s3.port, config.s3.backlog)
 print(listener.getsockname()[1], flush=True)
-gateway._Parent(config, gateway._Listener(None, listener), Application()).run()
+gateway._Parent(config, gateway._Listener(None, listener), Application(), config.s3.workers).run()
 """
 
 
@@ -168,7 +168,7 @@ def test_one_death_is_no_wait_and_every_further_young_one_a_longer_wait() -> Non
 
 def test_each_death_is_one_line(caplog: pytest.LogCaptureFixture) -> None:
     config: Any = SimpleNamespace(s3=SimpleNamespace(workers=1))
-    parent = gateway._Parent(config, None, None)  # type: ignore[arg-type]
+    parent = gateway._Parent(config, None, None, config.s3.workers)  # type: ignore[arg-type]
     (worker,) = parent._workers
     worker.started(4711, gateway.time.monotonic())
 
@@ -203,7 +203,7 @@ def test_workers_that_cannot_start_end_the_gateway() -> None:
 def test_one_that_cannot_start_later_takes_nobody_with_it() -> None:
     """What it needs is away: the database, most likely."""
     config: Any = SimpleNamespace(s3=SimpleNamespace(workers=2))
-    parent = gateway._Parent(config, None, None)  # type: ignore[arg-type]
+    parent = gateway._Parent(config, None, None, config.s3.workers)  # type: ignore[arg-type]
     one, other = parent._workers
     began = gateway.time.monotonic() - gateway.SETTLED_AFTER_S
     one.started(4711, began)
@@ -226,4 +226,4 @@ def test_a_taken_port_is_one_sentence() -> None:
         port = taken.getsockname()[1]
         config: Any = SimpleNamespace(s3=SimpleNamespace(host="127.0.0.1", port=port, backlog=16))
         with pytest.raises(ConfigurationError, match=f"port {port}: Address already in use"):
-            gateway._listen(config)
+            gateway._listen(config.s3.host, config.s3.port, config.s3.backlog)
