@@ -1,4 +1,4 @@
-"""`python -m benchmarks.s3_select`: S3 Select filters 100 MB of CSV, beside MinIO."""
+"""`python -m benchmarks.select_filter`: S3 Select filters 100 MB of CSV, beside MinIO."""
 
 import argparse
 import random
