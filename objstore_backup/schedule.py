@@ -46,7 +46,8 @@ def is_due(state: BackupState, now: datetime) -> bool:
     """Whether to take a base backup now."""
     settings = config().backup
     if state.attempted is None:
-        if (now - state.created).total_seconds() < settings.first_after_s:
+        # A restored database has a destination, and archives no WAL until its next base backup.
+        if not state.destination and (now - state.created).total_seconds() < settings.first_after_s:
             return False
     else:
         wait_s = min(RETRY_S * 2 ** min(max(state.failures - 1, 0), 10), MAX_RETRY_S)

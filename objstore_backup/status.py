@@ -52,7 +52,9 @@ def current() -> Status:
     wal_lag_s = None
     if newest and not row.wal_unavailable:
         wal_lag_s = max(0.0, (now - (newest.restorable_until or newest.finished)).total_seconds())
-        if state == OK and wal_lag_s > MAX_WAL_LAG_S:
+        if state == OK and not row.chain:
+            message = "The base backup is up to date, but no WAL is archived until the next one."
+        elif state == OK and wal_lag_s > MAX_WAL_LAG_S:
             message = "The base backup is up to date, but the archived WAL is not."
     errors = (row.unavailable, row.error, row.wal_error, row.maintenance_error)
     return Status(

@@ -198,24 +198,7 @@ def _server(
             cwd="/",
         )
         stack.callback(_abort, server)
-        poller = select.poll()
-        poller.register(request, select.POLLIN)
-        progressed = clock.monotonic()
-        while not _is_ready(data):
-            check()
-            if server.poll() is not None:
-                failure = f"PostgreSQL cannot recover the backup: {_failure(work)}"
-                raise BackupDamaged(f"{wal.damage} {failure}".strip())
-            if clock.monotonic() - progressed > STEP_TIMEOUT_S:
-                raise BackupError("PostgreSQL made no progress in recovering the backup.")
-            if poller.poll(100):
-                content = wal.get(os.read(request, 256).decode().strip())
-                if content is not None:
-                    scratch.require_space(work, 2 * len(content), "replaying WAL")
-                    (work / "next").write_bytes(content)
-                    host.hand_over(work / "next")
-                os.write(answer, b"no\n" if content is None else b"yes\n")
-                progressed = clock.monotonic()
+        _replay(server, work, wal, (request, answer), check)
         try:
             with psycopg.connect(
                 host=str(sockets),
@@ -230,6 +213,31 @@ def _server(
         server.send_signal(signal.SIGINT)
         if server.wait(STEP_TIMEOUT_S) != 0:
             raise BackupError(f"The restored database did not stop cleanly: {_failure(work)}")
+
+
+def _replay(
+    server: subprocess.Popen[bytes], work: Path, wal: WalFiles, pipes: tuple[int, int], check: Check
+) -> None:
+    """Hand the server each WAL file that it asks for, until it has recovered."""
+    request, answer = pipes
+    poller = select.poll()
+    poller.register(request, select.POLLIN)
+    progressed = clock.monotonic()
+    while not _is_ready(work / "data"):
+        check()
+        if server.poll() is not None:
+            failure = f"PostgreSQL cannot recover the backup: {_failure(work)}"
+            raise BackupDamaged(f"{wal.damage} {failure}".strip())
+        if clock.monotonic() - progressed > STEP_TIMEOUT_S:
+            raise BackupError("PostgreSQL made no progress in recovering the backup.")
+        if poller.poll(100):
+            content = wal.get(os.read(request, 256).decode().strip())
+            if content is not None:
+                scratch.require_space(work, 2 * len(content), "replaying WAL")
+                (work / "next").write_bytes(content)
+                programs.installation().hand_over(work / "next")
+            os.write(answer, b"no\n" if content is None else b"yes\n")
+            progressed = clock.monotonic()
 
 
 def _pipe(stack: ExitStack, path: Path) -> int:

@@ -169,7 +169,11 @@ def test_an_absent_destination_loses_no_wal_and_a_lost_slot_is_reported_as_a_gap
     archiver.archive_new_wal(go_on)
 
     assert "gap" in status.current().errors[0]
+    assert "no WAL is archived" in status.current().message
     assert schedule.is_due(BackupState.load(), in_the_gap + timedelta(minutes=6))
+    as_restored = BackupState(destination=BackupState.load().destination, created=in_the_gap)
+    as_restored.chain = as_restored.wal_unavailable = ""
+    assert schedule.is_due(as_restored, in_the_gap)
     second = base_backup.create(go_on)
     assert first.manifest.chain != second.manifest.chain
     assert not schedule.is_due(BackupState.load(), in_the_gap + timedelta(hours=23))
