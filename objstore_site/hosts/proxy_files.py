@@ -8,6 +8,32 @@ from core.errors import ConfigurationError
 from objstore_site.hosts.network import bracketed
 
 _HEADING = "# From `objstore cluster proxy-config`. Generate it again when the hosts change."
+_NGINX_PROXYING = """\
+    # The hosts log each request, without the signatures of presigned URLs.
+    access_log off;
+
+    # Signatures cover the Host header, every x-amz-* header and the exact path.
+    ignore_invalid_headers off;
+    merge_slashes off;
+    large_client_header_buffers 4 32k;
+    proxy_set_header Host $http_host;
+    proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
+    proxy_set_header X-Forwarded-Proto $scheme;
+    proxy_set_header Connection "";
+    proxy_http_version 1.1;
+    proxy_redirect off;
+
+    # Bodies of any size are streamed in both directions.
+    client_max_body_size 0;
+    proxy_request_buffering off;
+    proxy_buffering off;
+    proxy_buffer_size 64k;
+    proxy_buffers 4 64k;
+
+    proxy_connect_timeout 1s;
+    proxy_send_timeout 10m;
+    proxy_read_timeout 10m;
+    proxy_next_upstream error timeout http_503;"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,31 +80,7 @@ events {{
 }}
 
 http {{
-    # The hosts log each request, without the signatures of presigned URLs.
-    access_log off;
-
-    # Signatures cover the Host header, every x-amz-* header and the exact path.
-    ignore_invalid_headers off;
-    merge_slashes off;
-    large_client_header_buffers 4 32k;
-    proxy_set_header Host $http_host;
-    proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
-    proxy_set_header X-Forwarded-Proto $scheme;
-    proxy_set_header Connection "";
-    proxy_http_version 1.1;
-    proxy_redirect off;
-
-    # Bodies of any size are streamed in both directions.
-    client_max_body_size 0;
-    proxy_request_buffering off;
-    proxy_buffering off;
-    proxy_buffer_size 64k;
-    proxy_buffers 4 64k;
-
-    proxy_connect_timeout 1s;
-    proxy_send_timeout 10m;
-    proxy_read_timeout 10m;
-    proxy_next_upstream error timeout http_503;
+{_NGINX_PROXYING}
     # No more tries than hosts, so that a client gets the last host's own 503 and not a 502.
     proxy_next_upstream_tries {min(3, len(backends))};
 {_nginx_tls(balancer)}
@@ -96,6 +98,22 @@ http {{
             mirror_request_body off;
         }}
 
+{_nginx_ready_check(scheme)}
+    }}
+
+    server {{
+        listen {address}:{balancer.console_port}{listen};
+
+        location / {{
+            proxy_pass {scheme}://objstore_console;
+        }}
+    }}
+}}
+"""
+
+
+def _nginx_ready_check(scheme: str) -> str:
+    return f"""\
         # nginx counts a 503 only if it can repeat the request, and a streamed body cannot be
         # repeated. So each write also asks one host for /ready. Without a leading slash, this
         # location hides no object.
@@ -114,18 +132,7 @@ http {{
             proxy_set_header Content-Length "";
             proxy_read_timeout 2s;
             proxy_next_upstream error timeout http_503 non_idempotent;
-        }}
-    }}
-
-    server {{
-        listen {address}:{balancer.console_port}{listen};
-
-        location / {{
-            proxy_pass {scheme}://objstore_console;
-        }}
-    }}
-}}
-"""
+        }}"""
 
 
 def _nginx_upstream(service: str, places: list[str]) -> str:
