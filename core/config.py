@@ -114,6 +114,13 @@ class Console:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Graphql:
+    """The GraphQL API on the console port."""
+    max_cost: int = setting("25000", "A request that may cost more is refused before it runs. A field costs 1 for each value, and a call of a service 100.", kind=text.positive)
+    timeout_s: float = setting("30", "After this long, a request starts no further call of a service.", kind=text.positive_number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Oidc:
     """OpenID Connect, for AssumeRoleWithWebIdentity and for logging in to the dashboard."""
     issuers: tuple[str, ...] = setting("", "URLs of the issuers whose tokens are accepted, separated by commas. They need https, except on loopback.", kind=text.secure_urls)
@@ -229,7 +236,7 @@ class Backups:
     destination: str = setting("drives", "`drives`, an existing directory, or a Django storage: `s3`, `azure`, `gcs`, `sftp` or a class's dotted path.", kind=text.backup_destination)
     options_file: Path | None = setting("", "JSON file with the options of the Django storage.", kind=text.optional_path)
     interval_s: float = setting("86400", "Time between base backups.", kind=text.positive_number)
-    first_after_s: float = setting("600", "Delay before the first scheduled backup of a new or restored store.", kind=text.number)
+    first_after_s: float = setting("600", "Delay before the first scheduled backup of a new store.", kind=text.number)
     keep_s: float = setting("259200", "How far back backups are kept. The newest one that passed its restore test never expires.", kind=text.number)
     keep_at_most: int = setting("10", "Maximum number of tested base backups, even if that covers less time.", kind=text.positive)
     scratch_dir: Path = setting("$home", "Existing directory for temporary files. A restore test needs room for a copy of the database.")
@@ -347,6 +354,7 @@ class Config:
     s3: S3
     swift: Swift
     console: Console
+    graphql: Graphql
     oidc: Oidc
     tls: Tls
     proxy: Proxy

@@ -13,9 +13,9 @@ from rest_framework.exceptions import APIException
 
 from core import clock
 from core.config import config
-from dashboard.api import Api
 from dashboard.pages.account import password_field
 from dashboard.views import errors_into
+from rest.in_process import Api
 from rest.parsers import BoundedJsonParser
 from tenants.access import GRANTS
 from tenants.iam import linked_logins

@@ -8,8 +8,8 @@ from django import forms
 
 from core.errors import InvalidArgument
 from dashboard.access_forms import ApiForm
-from dashboard.api import Api
 from dashboard.templatetags import ui
+from rest.in_process import Api
 from tenants import limits
 
 

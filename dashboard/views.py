@@ -23,8 +23,8 @@ from django_htmx.http import HttpResponseClientRedirect
 from rest_framework.exceptions import APIException
 
 from core.errors import StoreError
-from dashboard.api import Api
 from rest import problems
+from rest.in_process import Api
 from tenants.models import Role, Tenant
 from tenants.roles import Identity
 
@@ -39,6 +39,7 @@ _NAVIGATION = (
     ("cluster", "Cluster", "/ui/cluster/", "server", Role.OPERATOR),
     ("access", "Access", "/ui/access/", "key-round", Role.TENANT_USER),
     ("encryption", "Encryption", "/ui/encryption/", "lock", Role.TENANT_ADMIN),
+    ("graphql", "GraphQL", "/ui/graphql/", "braces", Role.TENANT_USER),
 )
 
 

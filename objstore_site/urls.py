@@ -1,4 +1,4 @@
-"""The console's paths: the dashboard, the Django admin and the REST API."""
+"""The console's paths: the dashboard, the Django admin, the REST API and GraphQL."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from django.views.generic import RedirectView
 
 from dashboard.admin_site import iam, tiers  # noqa: F401  they register their pages
 from dashboard.admin_site.site import site
+from objstore_graphql.view import GraphqlView
 
 site.site_header = "objstore"
 site.site_title = "objstore"
@@ -17,6 +18,7 @@ urlpatterns = [
     path("", RedirectView.as_view(url="/ui/")),
     path("ui/", include("dashboard.urls")),
     path("admin/", site.urls),
+    re_path(r"^graphql/?$", GraphqlView.as_view(), name="graphql"),
     path("", include("rest.urls")),
     # The admin's few style sheets; small enough not to deserve a server of their own.
     re_path(r"^static/(?P<path>.*)$", serve_static, {"insecure": True}),

@@ -1,4 +1,4 @@
-"""Calls REST resources in process, so that pages share their validation and permissions."""
+"""Calls REST resources in process, so that pages and GraphQL share their checks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from django.utils.http import urlencode
 from core.names import new_id
 from core.request_context import RequestContext, acting_as
 from rest.router import PREFIX
-from rest.views import TENANT_HEADER, TLS_VERSION
+from rest.views import TENANT_HEADER, TLS_VERSION, ApiView
 from tenants.roles import Identity
 
 # What policy conditions and absolute URLs depend on.
@@ -39,6 +39,9 @@ class Api:
     request: HttpRequest
     identity: Identity
     tenant: str | None
+    origin: str = "console"
+    # By default, each call has an id of its own.
+    request_id: str = ""
 
     def get(self, path: str, /, **query: Any) -> Any:
         return self.send("GET", path, query=query).data
@@ -69,23 +72,36 @@ class Api:
         resource: Any = getattr(match.func, "cls", None)
         if resource is None:
             raise Http404
+        return self.call(resource, method, match.kwargs, body, query=query, headers=headers)
+
+    def call(
+        self,
+        resource: type[ApiView],
+        method: str,
+        arguments: Mapping[str, Any],
+        body: Any = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str | None] | None = None,
+    ) -> Any:
+        """Like `send`, given the view and its path's parameters, which may hold any text."""
         inner = self._request(method, body, query or {}, headers or {})
-        view = resource()
-        view.setup(inner, **match.kwargs)
+        view: Any = resource()
+        view.setup(inner, **arguments)
         view.request = view.initialize_request(inner)
         view.request.user, view.request.auth = self.request.user, self.identity
         view.context = RequestContext(
             operation=f"{method.lower()}_{view.resource_name()}",
             principal=self.identity.actor,
-            request_id=new_id().hex,
+            request_id=self.request_id or new_id().hex,
             source_address=inner.META.get("REMOTE_ADDR", ""),
-            origin="console",
+            origin=self.origin,
         )
         with acting_as(view.context):
             view.initial(view.request)
             handler = getattr(view, method.lower(), view.http_method_not_allowed)
             try:
-                response = handler(view.request, **match.kwargs)
+                response = handler(view.request, **arguments)
             except Exception as error:
                 view.finished(error)
                 raise
@@ -101,6 +117,8 @@ class Api:
         for name, value in {**headers, TENANT_HEADER: self.tenant}.items():
             if value is not None:
                 environ["HTTP_" + name.upper().replace("-", "_")] = value
+        if self.origin != "console":
+            environ["PATH_INFO"] = self.request.path_info
         environ |= {
             "REQUEST_METHOD": method,
             "QUERY_STRING": urlencode(given, doseq=True),

@@ -179,7 +179,7 @@ class DataView(ApiView):
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         super().initial(request, *args, **kwargs)
         # A page makes many calls in process, and must stay usable at any limit.
-        if self.context.origin == "rest" and request.method not in self.unlimited_methods:
+        if self.context.origin != "console" and request.method not in self.unlimited_methods:
             call(admission.admit, self.requester, self.kwargs.get("bucket"))
             metrics.rate_accepted.add()
 

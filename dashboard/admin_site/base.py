@@ -13,8 +13,8 @@ from django.urls import reverse
 
 from core.errors import AccountProblem
 from dashboard.access_forms import ApiForm
-from dashboard.api import Api
 from objstore_django.admin_base import StoreAdmin
+from rest.in_process import Api
 from tenants.roles import Identity
 
 

@@ -15,8 +15,8 @@ from buckets.models import FAST, STRICT
 from core.errors import NoSuchConfiguration
 from core.names import check_bucket_name
 from dashboard.access_forms import ApiForm, JsonField
-from dashboard.api import Api
 from dashboard.pages.buckets.publishing import RULES_HELP
+from rest.in_process import Api
 from tenants.models import Tenant
 
 _CANNED = [(name, name) for name in CANNED]

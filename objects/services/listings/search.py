@@ -37,7 +37,7 @@ _VALID_INDEXES = """
 SELECT indexrelid::regclass::text FROM pg_index WHERE indrelid = 'version'::regclass AND indisvalid
 """
 # The key, then the row of a `VersionView` without parts and locations.
-_COLUMNS = """
+COLUMNS = """
 key, id, is_latest, is_marker, is_null, size, etag, last_modified, headers::text, metadata::text,
 tags::text, checksums::text, NULL, storage_class, storage_policy,
 json_build_object('acl', acl, 'owner_id', owner_id)::text, NULL
@@ -134,12 +134,12 @@ async def _matching(
     holds = "".join(f" AND ({condition.sql}) IS TRUE" for condition in conditions)
     values = [value for condition in conditions for value in condition.values]
     if keys is None:
-        statement = f"SELECT {_COLUMNS} FROM {_RANGE} {holds} ORDER BY key LIMIT %s"
+        statement = f"SELECT {COLUMNS} FROM {_RANGE} {holds} ORDER BY key LIMIT %s"
         return await _fetch(store, statement, (bucket, walk.start, walk.upper, *values, count))
     keys = [key for key in keys if key >= walk.start and (walk.upper is None or key < walk.upper)]
     statement = f"""
         SELECT v.* FROM unnest(%s::text[]) WITH ORDINALITY AS k (name, place),
-        LATERAL (SELECT {_COLUMNS} FROM {_CURRENT} AND key = k.name {holds} LIMIT 1) v
+        LATERAL (SELECT {COLUMNS} FROM {_CURRENT} AND key = k.name {holds} LIMIT 1) v
         ORDER BY k.place LIMIT %s
     """
     return await _fetch(store, statement, (keys, bucket, *values, count))

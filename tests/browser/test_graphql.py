@@ -1,0 +1,27 @@
+"""The GraphQL explorer."""
+
+from playwright.sync_api import expect
+
+from tests.browser.support import assert_accessible
+
+
+def test_the_explorer_runs_queries_and_shows_the_schema(page, rest):
+    rest("PUT", "buckets/explored")
+    rest("PUT", "buckets/explored/objects/<b>key", data=b"12345")
+    page.goto("/graphql")
+    result = page.locator("#result")
+
+    page.get_by_role("button", name="Run").click()
+    expect(page.locator("#outcome")).to_contain_text("The cost was")
+
+    query = """query ($name: String!) {
+        bucket(name: $name) { objects { nodes { key size } } } cluster { status } }"""
+    page.get_by_label("Query", exact=True).fill(query)
+    page.get_by_label("Variables").fill('{"name": "explored"}')
+    page.keyboard.press("Control+Enter")
+    expect(result).to_contain_text('"key": "<b>key"')
+    expect(result).to_contain_text("survives_a_host")
+
+    page.locator("#type-Query").get_by_role("link", name="Bucket", exact=True).click()
+    expect(page.locator("#type-Bucket").get_by_text("delimiter").first).to_be_visible()
+    assert_accessible(page)
