@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 
+from tests.rest import graphql
 from tests.support.select import select_bodies
 
 CONDITIONS = [
@@ -121,6 +122,62 @@ def test_swift_under_generated_policies(api, other, bucket):
             assert swift in (200, 201, 204, 403, 404)
             assert (swift == 403) == (s3 == 403), (method, path, user.user.policy, shared)
             allowed[number] += swift != 403
+
+    assert all(0 < count < rounds for count in allowed.values()), allowed
+
+
+def graphql_requests(bucket):
+    """Each with the S3 request that it stands for."""
+    named = f'bucket: "{bucket}", key: "a/new"'
+    queries = [
+        ("created", "HEAD", ""),
+        ('objects(prefix: "a/", first: 5) { prefixes }', "GET", "?prefix=a%2F&max-keys=5"),
+        ('objects(delimiter: "-", first: 50) { prefixes }', "GET", "?delimiter=-&max-keys=50"),
+        (
+            'versions(prefix: "a/", first: 5) { prefixes }',
+            "GET",
+            "?versions=&prefix=a%2F&max-keys=5",
+        ),
+        ('object(key: "a/kept") { size }', "HEAD", "/a/kept"),
+        ('object(key: "a/kept", versionId: "null") { size }', "HEAD", "/a/kept?versionId=null"),
+        ('object(key: "a/absent") { size }', "HEAD", "/a/absent"),
+        ("settings { acl }", "GET", "?acl="),
+        ("settings { policy }", "GET", "?policy="),
+    ]
+    source = f'sourceBucket: "{bucket}", sourceKey: "a/kept"'
+    return [(graphql.in_bucket(bucket, one), *same, {}) for one, *same in queries] + [
+        (
+            f"mutation {{ copyObject({source}, {named}) {{ key }} }}",
+            *("PUT", "/a/new", {"x-amz-copy-source": f"{bucket}/a/kept"}),
+        ),
+        (f"mutation {{ deleteObject({named}) {{ key }} }}", "DELETE", "/a/new", {}),
+        (f'mutation {{ tagBucket(name: "{bucket}", tags: {{}}) }}', "DELETE", "?tagging=", {}),
+    ]
+
+
+def test_graphql_agrees_with_s3(api, other, bucket):
+    rng, allowed, rounds = random.Random(3), Counter(), 30
+    api.put(f"buckets/{bucket}/objects/a/kept", headers=TAGGED, expect=200)
+    listing = 'objects(prefix: "a/k", first: 5) { nodes { tags metadata } }'
+    for _ in range(rounds):
+        user = rng.choice([api, api, other]).new_user(*(statement(rng, bucket) for _ in range(3)))
+        shared = [statement(rng, bucket) | {"Principal": "*"} for _ in range(3)]
+        api.put(f"buckets/{bucket}/policy", {"Statement": shared}, expect=200)
+        for query, method, target, headers in graphql_requests(bucket):
+            errors = graphql.send(user, query)[1].get("errors", [])
+            s3 = user.s3(method, f"/{bucket}{target}", headers=headers).status
+            statuses = [error["extensions"]["status"] for error in errors]
+            assert statuses == ([s3] if s3 >= 400 else []), (query, user.user.policy, shared)
+            allowed[query] += s3 != 403
+        page = graphql.send(user, graphql.in_bucket(bucket, listing))[1]["data"]["bucket"][
+            "objects"
+        ]
+        for field, target in (("tags", "?tagging="), ("metadata", "")) if page else ():
+            is_shown = page["nodes"][0][field] is not None
+            assert is_shown == (user.s3("GET", f"/{bucket}/a/kept{target}").status == 200)
+            allowed[field] += is_shown
+            allowed[field, "hidden"] += not is_shown
+
     assert all(0 < count < rounds for count in allowed.values()), allowed
 
 

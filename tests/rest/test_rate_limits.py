@@ -20,6 +20,7 @@ from tenants.callers import load_caller
 from tenants.iam import sessions
 from tenants.iam.actors import Actor
 from tenants.principal import RateLimit
+from tests.rest import graphql
 from tests.rest.boto import posted_form
 from tests.support.raw_asgi import in_header, plain
 from tests.support.select import select_bodies
@@ -266,3 +267,14 @@ def test_only_small_requests_inform_the_adaptive_limit(api, bucket, limiter, mon
     api.s3("GET", f"/{bucket}/small")
     api.get(f"buckets/{bucket}/objects/small")
     assert len(samples) == 3
+
+
+@pytest.mark.parametrize("scope", ["tenant", "bucket"])
+def test_each_field_of_a_graphql_request_counts(api, bucket, scope):
+    limit_to_one(scope, api, bucket)
+    fields = " ".join(f"a{number}: objects(first: 1) {{ prefixes }}" for number in range(TRIES))
+
+    codes = graphql.codes(api, graphql.in_bucket(bucket, fields))
+
+    assert set(codes) == {"SlowDown"}
+    assert len(codes) < TRIES
