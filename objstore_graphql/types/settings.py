@@ -11,7 +11,8 @@ from core.errors import NoSuchConfiguration
 from objstore_graphql.calls import Calls
 from objstore_graphql.limits import CALL
 from objstore_graphql.scalars import Int64, Json, StringMap
-from rest.urls import ROUTES
+from rest import urls  # noqa: F401  it registers the routes
+from rest.router import ROUTES
 from rest.views import ApiView
 
 _BELOW_BUCKET = "buckets/<str:bucket>/"
