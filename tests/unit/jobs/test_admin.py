@@ -37,10 +37,10 @@ def rows() -> None:
 @pytest.mark.parametrize("model", MODELS, ids=lambda model: model.__name__)
 @pytest.mark.usefixtures("rows")
 def test_every_model_is_listed_searched_and_shown(operator: Client, model: type):
-    assert model in admin.site._registry
     page = f"/admin/{model._meta.app_label}/{model._meta.model_name}/"
 
     assert operator.get(page).status_code == 200
+    assert model in admin.site._registry  # some are registered only when the URLs are loaded
     assert operator.get(page, {"q": "x"}).status_code == 200
     first = model.objects.first()
     if first is not None:
