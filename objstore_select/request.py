@@ -40,15 +40,19 @@ class CsvDialect:
 
 @dataclass(frozen=True, kw_only=True)
 class CsvInput(CsvDialect):
-    """An empty `comments` turns comment lines off."""
+    """`comments` is None if it was not given. An empty one turns comment lines off."""
 
     file_header_info: str = "NONE"
-    comments: str = "#"
+    comments: str | None = None
     allow_quoted_record_delimiter: bool = False
+
+    @property
+    def comment_character(self) -> str:
+        return "#" if self.comments is None else self.comments
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _check_character("comment character", self.comments)
+        _check_character("comment character", self.comment_character)
         if self.file_header_info not in HEADER_MODES:
             raise errors.InvalidFileHeaderInfo()
 

@@ -16,6 +16,8 @@ from objstore_select.request import CsvInput
 Record = list[str]
 
 _LINE_BREAKS = ("\n", "\r\n", "\r")
+# Some programs write this first line for Excel.
+_DELIMITER_HINT = re.compile(r"sep=([^\r])\r?")
 
 
 def read(
@@ -33,18 +35,34 @@ def _scanned(source: Source, options: CsvInput, offsets: range) -> list[range]:
     lines = text.whole_lines(source, offsets, options.record_delimiter)
     if options.file_header_info == "NONE":
         return [lines]
-    header = range(0)
-    while header.stop < source.size:
-        stop = text.next_line_start(source, header.stop + 1, options.record_delimiter)
-        header = range(header.stop, stop)
-        line = source.peek(header.start, header.stop).decode("utf-8-sig", "replace")
-        if _is_data(line.removesuffix(options.record_delimiter), options):
+    start = stop = 0
+    while stop < source.size:
+        start, stop = stop, text.next_line_start(source, stop + 1, options.record_delimiter)
+        line = source.peek(start, stop).decode("utf-8-sig", "replace")
+        line = line.removesuffix(options.record_delimiter)
+        if _is_data(line, options) and not (start == 0 and _DELIMITER_HINT.fullmatch(line)):
             break
-    return [header, range(max(header.stop, lines.start), lines.stop)]
+    return [range(stop), range(max(stop, lines.start), lines.stop)]
+
+
+def _before_header(line: str, options: CsvInput) -> str:
+    """The first line of an object with a header, or a blank one if it is to be skipped."""
+    delimiter = options.field_delimiter
+    if hint := _DELIMITER_HINT.fullmatch(line):
+        if hint[1] != delimiter:
+            raise errors.CSVParsingError(f"Line 1 says that the field delimiter is {hint[1]!r}.")
+        return ""
+    first, *others = line.removesuffix("\r").split(delimiter)
+    if options.comments is None and first == options.comment_character and any(others):
+        raise errors.CSVParsingError(
+            "Line 1 could be a comment, or a header whose first column is '#'."
+            " Set Comments to '#' for a comment, or to an empty value for a header."
+        )
+    return line
 
 
 def _is_data(line: str, options: CsvInput) -> bool:
-    return line not in ("", "\r") and line[0] != options.comments
+    return line not in ("", "\r") and line[0] != options.comment_character
 
 
 class CsvParser:
@@ -73,6 +91,8 @@ class CsvParser:
     def batches(self, chunks: Iterable[bytes]) -> Iterator[Iterable[Record]]:
         """Each batch must be consumed before the next one is asked for."""
         for number, block, lines in text.line_batches(chunks, self._options.record_delimiter):
+            if number == 1 and self._options.file_header_info != "NONE":
+                lines[0] = _before_header(lines[0], self._options)
             plain = self._split_plain(block, lines) if self._open is None else None
             yield self._parse(lines, number) if plain is None else plain
         if self._open is not None:
@@ -87,7 +107,7 @@ class CsvParser:
             lines = [line.removesuffix("\r") for line in lines]
             if "\r" in "".join(lines):
                 return None
-        if "" in lines or (options.comments and options.comments in block):
+        if "" in lines or (options.comment_character and options.comment_character in block):
             lines = [line for line in lines if _is_data(line, options)]
         delimiter, quote = options.field_delimiter, options.quote_character
         if not quote or quote not in block:

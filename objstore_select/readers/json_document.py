@@ -46,9 +46,13 @@ def _event_batches(chunks: Iterable[bytes]) -> Iterator[list[Event]]:
             raise errors.OverMaxRecordSize(f"The value at byte {offset} is longer than 1 MiB.")
         yield events
         events.clear()
-    if not is_blank:
-        _feed(parser, None, offset)
-        yield events
+    if is_blank:
+        return
+    # After a complete value, the parser would take a string that is cut off for the end of its
+    # input. A line break cannot be in a string.
+    _feed(parser, b"\n", offset)
+    _feed(parser, None, offset)
+    yield events
 
 
 def _feed(parser: Any, data: bytes | None, offset: int) -> None:

@@ -30,7 +30,13 @@ _DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 def read(source: Source, members: set[str] | None, offsets: range | None) -> Iterator[Any]:
     """The rows, with the columns whose names in lower case are in `members`, or with all."""
     try:
-        file = pq.ParquetFile(_RangeFile(source), buffer_size=_BUFFER_BYTES, pre_buffer=False)
+        file = pq.ParquetFile(
+            _RangeFile(source),
+            buffer_size=_BUFFER_BYTES,
+            pre_buffer=False,
+            # In nanoseconds, a year before 1678 or after 2261 would silently wrap around.
+            coerce_int96_timestamp_unit="us",
+        )
         names = [
             name for name in file.schema_arrow.names if members is None or name.lower() in members
         ]
@@ -41,11 +47,16 @@ def read(source: Source, members: set[str] | None, offsets: range | None) -> Ite
             if not names:
                 yield from repeat({}, group.num_rows)
                 continue
+            row_count = 0
             for batch in file.iter_batches(_BATCH_ROWS, [index], names, use_threads=False):
+                row_count += batch.num_rows
                 source.count_processed(batch.nbytes)
                 columns = [_values(name, batch.column(name)) for name in names]
                 for row in zip(*columns, strict=True):
                     yield dict(zip(names, row, strict=True))
+            # Arrow stops without an error when the columns end early.
+            if row_count != group.num_rows:
+                raise ValueError(f"row group {index} has {row_count} of its {group.num_rows} rows")
     except MemoryError:
         raise
     except (pa.ArrowException, OSError, KeyError, ValueError) as error:
@@ -53,6 +64,8 @@ def read(source: Source, members: set[str] | None, offsets: range | None) -> Ite
 
 
 def _start(group: Any) -> int:
+    if not group.num_columns:
+        return 0
     first = group.column(0)
     return int(first.dictionary_page_offset or first.data_page_offset)
 
@@ -90,6 +103,9 @@ def _mapping(kind: Any) -> tuple[Any, Conversion]:
         return pa.string(), _unchanged
     if types.is_int64(kind) or types.is_uint64(kind) or types.is_duration(kind):
         return kind if types.is_integer(kind) else pa.int64(), Decimal
+    if types.is_float32(kind):
+        # By way of its shortest text, so that 0.1 does not become 0.10000000149011612.
+        return pa.string(), float
     if types.is_floating(kind):
         return pa.float64(), _unchanged
     if types.is_binary(kind) or types.is_large_binary(kind) or types.is_fixed_size_binary(kind):

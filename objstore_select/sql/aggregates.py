@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 from core import errors
@@ -72,7 +73,9 @@ class Minimum(Aggregate):
             value = to_operand(value)
             if value is None or value is MISSING:
                 return
-        is_better = self._value is None or self._beats(value, self._value)
+        # NaN has no order, so it is the result only if there is no other value.
+        is_first = self._value is None or (type(self._value) is float and math.isnan(self._value))
+        is_better = is_first or self._beats(value, self._value)
         if is_better is None:
             raise errors.IncorrectSqlFunctionArgumentType(
                 "MIN and MAX cannot compare numbers with timestamps."

@@ -65,7 +65,7 @@ def _unexpected(error: UnexpectedToken, sql: str) -> errors.StoreError:
             f"The subquery at {_position(token)} is not supported."
         )
     if token.lower() in RESERVED and "QUOTED_NAME" in error.expected:
-        return errors.ParseUnexpectedKeyword(f'{message} To use it as a name, write "{token}".')
+        return errors.ParseUnExpectedKeyword(f'{message} To use it as a name, write "{token}".')
     if token.lower() in _UNSUPPORTED:
         return _unsupported(token, _position(token))
     return errors.ParseUnexpectedToken(message)

@@ -26,7 +26,7 @@ class Name:
     def unreserved(self) -> Name:
         """This name, unless it is a keyword that lacks its quotes."""
         if not self.is_quoted and self.text.lower() in RESERVED:
-            raise errors.ParseUnexpectedKeyword(
+            raise errors.ParseUnExpectedKeyword(
                 f"Unexpected keyword {self.text} at {self.position}."
                 f' To use it as a name, write "{self.text}".'
             )

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from core.errors import StoreError
 from objstore_select.readers.csv_records import CsvParser
-from objstore_select.request import CsvInput
+from objstore_select.request import CsvInput, ScanRange
 from tests.support.select import ALL, HEADED, fails, rows, values
 
 MIB = 1 << 20
@@ -127,3 +127,28 @@ def test_the_fast_paths_agree_with_the_full_parser(text, is_multiline):
     full._split_plain = lambda *_: None
 
     assert outcome(fast) == outcome(full)
+
+
+@pytest.mark.parametrize("scan_range", [None, ScanRange(start=3)])
+def test_a_delimiter_hint_is_not_the_header(scan_range):
+    data, options = (
+        "\ufeffsep=;\r\na;b\r\n1;2\r\n",
+        CsvInput(file_header_info="USE", field_delimiter=";"),
+    )
+
+    assert rows(ALL, data, options, scan_range=scan_range) == [{"a": "1", "b": "2"}]
+    with fails("CSVParsingError", "delimiter is ';'"):
+        rows(ALL, data, HEADED, scan_range=scan_range)
+
+
+def test_a_header_that_looks_like_a_comment_needs_a_decision():
+    data = "#,name\n1,x\n2,y\n"
+
+    with fails("CSVParsingError", "Set Comments"):
+        rows(ALL, data, HEADED)
+    assert rows(ALL, data, CsvInput(file_header_info="USE", comments=""))[0] == {
+        "#": "1",
+        "name": "x",
+    }
+    assert rows(ALL, data, CsvInput(file_header_info="USE", comments="#")) == [{"1": "2", "x": "y"}]
+    assert rows(ALL, "#,,\r\n# note, more\r\na\r\n1", HEADED) == [{"a": "1"}]

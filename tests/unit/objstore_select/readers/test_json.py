@@ -81,3 +81,9 @@ def test_both_types_follow_a_path_alike(value, steps):
     sql, data = f"{ALL}[*]{''.join(steps)}", json.dumps(value)
 
     assert rows(sql, data, DOCUMENT) == rows(sql, data, LINES)
+
+
+@BOTH
+def test_a_string_that_is_cut_off_at_the_end_is_an_error(kind):
+    with fails("JSONParsingError"):
+        rows(ALL, '"whole"\n"cut', kind)

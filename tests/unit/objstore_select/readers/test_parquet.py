@@ -3,7 +3,7 @@
 import io
 import random
 import sys
-from datetime import date, time
+from datetime import date, datetime, time
 from decimal import Decimal
 
 import pyarrow as pa
@@ -36,7 +36,8 @@ def wide():
         (pa.int32(), 32, "32"),
         (pa.int64(), 2**63 - 1, "9223372036854775807"),
         (pa.uint64(), 2**64 - 1, "18446744073709551615"),
-        (pa.float32(), 0.5, "0.5"),
+        (pa.float32(), 0.1, "0.1"),
+        (pa.list_(pa.float32()), [19.99, float("inf")], "[19.99,null]"),
         (pa.bool_(), True, "true"),
         (pa.decimal128(6, 2), Decimal("12.50"), "12.50"),
         (pa.string(), "é", '"é"'),
@@ -118,3 +119,36 @@ def test_without_pyarrow_the_error_names_the_extra(monkeypatch):
 
     with fails("ParquetUnavailable", r"objstore\[parquet\]"):
         values(ALL, b"", PARQUET)
+
+
+def test_int96_timestamps_keep_distant_years():
+    moments = pa.array([datetime.min, datetime.max], pa.timestamp("us"))
+    data = parquet({"t": moments}, use_deprecated_int96_timestamps=True)
+
+    assert values(ALL, data, PARQUET) == [
+        ["0001-01-01T00:00:00.000000Z"],
+        ["9999-12-31T23:59:59.999999Z"],
+    ]
+
+
+@pytest.mark.parametrize("place", range(3))
+def test_min_and_max_pass_over_nan_wherever_it_is(place):
+    numbers = [1.0, 2.0]
+    numbers.insert(place, float("nan"))
+
+    assert values("SELECT MIN(f), MAX(f) FROM S3Object", parquet({"f": numbers}), PARQUET) == [
+        [1, 2]
+    ]
+
+
+def test_a_scan_range_of_a_file_without_columns():
+    assert values(ALL, parquet({}), PARQUET, scan_range=ScanRange(start=0)) == []
+
+
+def test_a_row_group_that_ends_early_is_an_error():
+    data = parquet({"n": [True] * 1000})
+    # A Thrift field of type i64 with the value 1000, and then 1001. The last is the group's count.
+    before, _, after = data.rpartition(b"\x16\xd0\x0f")
+
+    with fails("ParquetParsingError", "1000 of its 1001 rows"):
+        values(ALL, before + b"\x16\xd2\x0f" + after, PARQUET)

@@ -114,7 +114,7 @@ def test_names_in_the_from_clause_follow_the_same_rules(kind):
 @pytest.mark.parametrize("word", ["CAST", "year", "Value"])
 def test_a_reserved_word_needs_quotes(word):
     assert values(f'SELECT s."{word}" FROM S3Object s', f"{word}\n1\n", HEADED) == [["1"]]
-    with fails("ParseUnexpectedKeyword", f'column 10.*write "{word}"'):
+    with fails("ParseUnExpectedKeyword", f'column 10.*write "{word}"'):
         values(f"SELECT s.{word} FROM S3Object s", f"{word}\n1\n", HEADED)
 
 
