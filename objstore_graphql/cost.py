@@ -18,11 +18,14 @@ from graphql import (
     FragmentSpreadNode,
     GraphQLError,
     GraphQLField,
+    GraphQLIncludeDirective,
     GraphQLSchema,
+    GraphQLSkipDirective,
     InlineFragmentNode,
     OperationDefinitionNode,
     SelectionSetNode,
     get_argument_values,
+    get_directive_values,
     get_named_type,
     get_nullable_type,
     is_introspection_type,
@@ -99,9 +102,13 @@ class _Counter:
     def count(self, selections: SelectionSetNode, scope: _Scope) -> None:
         """The schema has no interfaces or unions, so every fragment applies."""
         for node in selections.selections:
+            # This raises for a variable that is null, which validation cannot know.
+            for directive in (GraphQLSkipDirective, GraphQLIncludeDirective):
+                get_directive_values(directive, node, self.variables)
             if isinstance(node, FieldNode):
                 self._count_field(node, scope)
             elif isinstance(node, InlineFragmentNode):
+                self._add(1)
                 self.count(node.selection_set, scope)
             elif isinstance(node, FragmentSpreadNode):
                 self._add(1)
@@ -112,10 +119,10 @@ class _Counter:
         assert field is not None
         is_list = is_list_type(get_nullable_type(field.type))
         instances = scope.instances * (scope.page if is_list else 1)
-        self._add(instances * _declared_cost(field))
+        arguments = get_argument_values(field, node, self.variables)
+        self._add(instances * (_declared_cost(field) + _arguments_cost(arguments)))
         if node.selection_set is None:
             return
-        arguments = get_argument_values(field, node, self.variables)
         inner = get_named_type(field.type)
         if is_introspection_type(inner):
             for element in self._elements(field, scope.element, arguments, is_list):
@@ -139,13 +146,18 @@ class _Counter:
             raise Refused(
                 "QueryTooCostly",
                 f"The query costs more than the limit of {self.max_cost}."
-                " Ask for smaller pages with `first`, or for fewer fields.",
+                " Ask for smaller pages with `first`, for fewer fields, or with shorter arguments.",
             )
 
 
 def _declared_cost(field: GraphQLField) -> int:
     definition = field.extensions.get("strawberry-definition")
     return int(definition.metadata.get(limits.COST, 1)) if definition else 1
+
+
+def _arguments_cost(arguments: dict[str, Any]) -> int:
+    characters = sum(len(str(value)) for value in arguments.values() if value is not None)
+    return characters // 100 * limits.ARGUMENTS_COST
 
 
 def _page_size(node: FieldNode, arguments: dict[str, Any]) -> int:

@@ -10,7 +10,7 @@ from graphql import GraphQLError
 from strawberry.utils.str_converters import to_camel_case
 
 from core.observability import metrics
-from objstore_graphql.limits import MAX_ERRORS
+from objstore_graphql.limits import MAX_ERRORS, MAX_RESPONSE_BYTES
 from rest import problems
 
 # A message may quote its input, which can be megabytes.
@@ -37,6 +37,16 @@ def of_fields(raised: Sequence[GraphQLError]) -> list[dict[str, Any]]:
     return [_of_field(error) for error in by_cause.values()]
 
 
+def response_too_large() -> dict[str, Any]:
+    """The only error of a response whose data was dropped."""
+    message = (
+        f"The response is larger than {MAX_RESPONSE_BYTES >> 20} MiB. Ask for smaller pages, or for"
+        " fewer fields. Any mutations of the request have been executed."
+    )
+    metrics.graphql_errors.add(("ResponseTooLarge",))
+    return _format(GraphQLError(message), message, "ResponseTooLarge", 400)
+
+
 def _of_field(error: GraphQLError) -> dict[str, Any]:
     # This logs a server error, and hides its cause.
     problem = json.loads(problems.response_for(error.original_error or error).content)
@@ -44,6 +54,8 @@ def _of_field(error: GraphQLError) -> dict[str, Any]:
     if problem["code"] == "ValidationError":
         field, detail = problem["errors"][0].values()
         message = f"{to_camel_case(field)}: {detail}" if field else detail
+    elif problem["code"] == "InvalidURI":  # on REST, a key is part of the URI
+        message = "A key cannot be empty or contain NUL."
     metrics.graphql_errors.add((problem["code"],))
     return _format(error, message, problem["code"], problem["status"])
 

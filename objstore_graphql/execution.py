@@ -17,7 +17,7 @@ from graphql import (
 
 from core.config import config
 from core.observability import metrics
-from objstore_graphql import errors, limits
+from objstore_graphql import errors, limits, response_size
 from objstore_graphql.calls import Calls
 from objstore_graphql.cost import cost_of
 from objstore_graphql.schema import SCHEMA
@@ -46,11 +46,15 @@ def run(api: Api, query: str, variables: dict[str, Any], name: str | None) -> di
         variable_values=variables,
         operation_name=name,
     )
+    response: dict[str, Any] = {"data": result.data}
+    if result.errors:
+        response["errors"] = errors.of_fields(result.errors)
+    if response_size.exceeds(response, limits.MAX_RESPONSE_BYTES):
+        response = {"data": None, "errors": [errors.response_too_large()]}
     kind = operation.operation.value
-    metrics.graphql_operations.add((kind, "error" if result.errors else "ok"))
+    metrics.graphql_operations.add((kind, "error" if "errors" in response else "ok"))
     metrics.graphql_cost.add((kind,), cost)
-    response = {"data": result.data, "extensions": {"cost": cost, "maxCost": max_cost}}
-    return response | {"errors": errors.of_fields(result.errors)} if result.errors else response
+    return response | {"extensions": {"cost": cost, "maxCost": max_cost}}
 
 
 def _parse(query: str) -> DocumentNode:

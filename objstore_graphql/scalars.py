@@ -40,7 +40,7 @@ def _parse_time(value: Any) -> str:
 
 def _parse_map(value: Any) -> dict[str, str]:
     if not isinstance(value, dict) or not all(isinstance(one, str) for one in value.values()):
-        raise ValueError("It must be an object whose values are strings.")
+        raise ValueError("It must be an object of literal strings, or a variable as a whole.")
     return value
 
 

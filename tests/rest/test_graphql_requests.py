@@ -83,7 +83,7 @@ def test_the_cost_includes_defaults_variables_and_fragments(api):
     nested = """query ($n: Int = 3) { buckets(first: $n) { edges { node { ...B } } } }
         fragment B on Bucket { ... { objects(first: $n) { nodes { key tags } } } }"""
     for size, variables in ((3, {}), (10, {"n": 10}), (100, {"n": None})):
-        expected = 100 + 1 + size * (2 + 100 + size * 7)
+        expected = 100 + 2 + size * (2 + 100 + size * 7)
         if expected <= config().graphql.max_cost:
             assert cost(api, nested, **variables) == expected
         else:
@@ -123,6 +123,41 @@ def test_a_request_past_a_limit_is_refused_whole(api, query, code):
     status, document = send(api, query)
     assert (status, document.keys()) == (400, {"errors"})
     assert document["errors"][0]["extensions"]["code"] == code
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        'mutation ($v: String = "a") { deleteBucket(name: $v) }',
+        "query ($v: Boolean = true) { __typename @skip(if: $v) }",
+        "query ($v: Boolean = true) { tenant { ... @include(if: $v) { name } } }",
+    ],
+)
+def test_null_cannot_replace_the_default_of_a_required_value(api, query):
+    assert codes(api, query, v=None) == ["InvalidVariables"]
+
+
+def test_a_large_variable_costs_for_each_use(api):
+    uses = " ".join(f"a{n}: buckets(first: 1, prefix: $p) {{ __typename }}" for n in range(20))
+    query = f"query ($p: String) {{ {uses} }}"
+
+    assert cost(api, query, p="a" * 200) == cost(api, query, p="a") + 20 * 10
+    assert codes(api, query, p="a" * 100_000) == ["QueryTooCostly"]
+
+
+def test_a_long_alias_cannot_inflate_the_response(api):
+    lists = " ".join(f"a{n}: types {{ fields {{ ...F }} }}" for n in range(5))
+    query = f"{{ __schema {{ {lists} }} }} fragment F on __Field {{ {'a' * 30_000}: name }}"
+
+    _, document = send(api, query)
+
+    assert document["data"] is None
+    assert [one["extensions"]["code"] for one in document["errors"]] == ["ResponseTooLarge"]
+
+
+def test_an_empty_key_is_named(api, bucket):
+    [error] = send(api, in_bucket(bucket, 'object(key: "") { size }'))[1]["errors"]
+    assert "key cannot be empty" in error["message"]
 
 
 def test_no_mutation_of_a_costly_request_runs(api, bucket):
