@@ -6,10 +6,11 @@ Under any other WSGI or ASGI server, the request's thread does the transfer.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from typing import Any
 
 from django.http import HttpResponse, StreamingHttpResponse
+from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
 from core.errors import MissingContentLength
@@ -37,8 +38,19 @@ def headers_of(request: Request) -> dict[str, str]:
 def receive(request: Request, consume: Consumer, logged: LoggedRequest) -> HttpResponse:
     """Give the request's body to `consume`. The view must set `streams_body`."""
     if RAW_HEADERS in request.META:
-        return PendingUpload(consume, logged)
+        return PendingResponse(lambda store, body: _consume(store, consume, body), logged)
     return call(_consume, consume, _BlockingBody(request))
+
+
+def defer(
+    request: Request,
+    produce: Callable[[Store], Coroutine[Any, Any, Download]],
+    logged: LoggedRequest,
+) -> HttpResponseBase:
+    """For a download that may take long to begin, so that no thread waits for it."""
+    if RAW_HEADERS in request.META:
+        return PendingResponse(lambda store, _: produce(store), logged)
+    return call(produce)
 
 
 async def _consume(store: Store, consume: Consumer, body: Body) -> HttpResponse:
@@ -52,20 +64,24 @@ async def _consume(store: Store, consume: Consumer, body: Body) -> HttpResponse:
     return await consume(store, body)
 
 
-class PendingUpload(HttpResponse):
-    """Stands in for the response until the body has been stored."""
+class PendingResponse(HttpResponse):
+    """Stands in for the response until the event loop has produced it."""
 
     is_pending = True
 
-    def __init__(self, consume: Consumer, logged: LoggedRequest) -> None:
+    def __init__(
+        self,
+        produce: Callable[[Store, Body], Awaitable[HttpResponse | Download]],
+        logged: LoggedRequest,
+    ) -> None:
         super().__init__()
         self._logged = logged
-        self._consume = consume
+        self._produce = produce
         self._store = blocking.store()
 
-    async def finish(self, body: Body) -> HttpResponse:
+    async def finish(self, body: Body) -> HttpResponse | Download:
         try:
-            response = await _consume(self._store, self._consume, body)
+            response = await self._produce(self._store, body)
         except Exception as error:
             await self._logged.finish_on_loop(self._store, error)
             raise

@@ -26,7 +26,7 @@ from objects import blocking
 from objstore_site.console.exchange import SEND_BYTES, Exchange, Message, Receive, Send
 from objstore_site.console.history import RestHistory
 from rest import problems
-from rest.transfers import Download, PendingUpload
+from rest.transfers import Download, PendingResponse
 
 log = logging.getLogger(__name__)
 
@@ -55,9 +55,9 @@ class Console:
         context: RequestContext | None = getattr(response, "request_context", None)
         tenant_id = getattr(response, "tenant_id", None)
         try:
-            if context and isinstance(response, PendingUpload):
+            if context and isinstance(response, PendingResponse):
                 with acting_as(context):
-                    response = await self._upload(response, exchange)
+                    response = await self._finish(response, exchange)
             await self._send(response, exchange)
         except StoreError as error:
             # The server closes the connection, so the client sees that the body is incomplete.
@@ -91,13 +91,15 @@ class Console:
             response.close()
         return response
 
-    async def _upload(self, pending: PendingUpload, exchange: Exchange) -> HttpResponse:
+    async def _finish(self, pending: PendingResponse, exchange: Exchange) -> Response:
         try:
             with self._watchdog.watch():
                 response = await pending.finish(exchange)
         except Exception as error:
             response = problems.response_for(error)
-        response["Content-Length"] = len(response.content)
+        del pending["Content-Length"]
+        if isinstance(response, HttpResponse):
+            response["Content-Length"] = len(response.content)
         for name, value in pending.items():
             response.setdefault(name, value)
         return response

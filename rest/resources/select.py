@@ -14,6 +14,7 @@ from rest_framework.request import Request
 
 from core.errors import StoreError
 from objects.services.versions import select
+from objects.store import Store
 from objects.values import encryption_headers as sse
 from objstore_select import request as options
 from objstore_select.events import Event, KeepAlive, Records, Stats
@@ -22,7 +23,6 @@ from rest import transfers
 from rest.resources.objects import VersionedView, VersionQuery
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import call
 
 MEDIA_TYPE = "application/x-ndjson"
 _INPUTS = {"csv": options.CsvInput, "json": options.JsonInput, "parquet": options.ParquetInput}
@@ -128,13 +128,17 @@ class SelectView(VersionedView):
             progress=body["progress"],
         )
         customer_key = sse.customer_key(self.client(transfers.headers_of(request)))
-        named = (bucket, key, self.version_id)
-        query = call(select.start, self.requester, *named, customer_key, asked)
-        return transfers.Download(
-            EncodedEvents(query, _event_line, _error_line),
-            content_type=MEDIA_TYPE,
-            headers={"Cache-Control": "no-store"},
-        )
+        who, version_id = self.requester, self.version_id
+
+        async def begin(store: Store) -> transfers.Download:
+            query = await select.start(store, who, bucket, key, version_id, customer_key, asked)
+            return transfers.Download(
+                EncodedEvents(query, _event_line, _error_line),
+                content_type=MEDIA_TYPE,
+                headers={"Cache-Control": "no-store"},
+            )
+
+        return transfers.defer(request, begin, self.logged)
 
 
 def _chosen(given: dict[str, Any], formats: Mapping[str, Callable[..., Any]]) -> Any:
