@@ -299,8 +299,8 @@ class BucketLogs:
 @dataclass(frozen=True, kw_only=True)
 class Select:
     """S3 Select. Each gateway worker, and the console, has its own pool of query processes."""
-    processes: int = setting("2", "Maximum query processes in a pool. Each runs one query at a time.", kind=text.positive)
-    queue: int = setting("64", "Maximum queries that wait for a process of a pool; further ones get 503 SlowDown.", kind=text.positive)
+    processes: int = setting("3", "Maximum query processes in a pool. Each runs one query at a time. If there are several, a tenant leaves one to the others.", kind=text.positive)
+    queue: int = setting("64", "Maximum queries of one tenant that wait for a process of a pool; further ones get 503 SlowDown.", kind=text.positive)
     queue_timeout_s: float = setting("120", "How long a query may wait for a process.", kind=text.positive_number)
     timeout_s: float = setting("600", "How long a query may run, including the time its client takes to read the result.", kind=text.positive_number)
     memory_bytes: int = setting("512MiB", "Memory limit of a query process.", kind=text.size_within("128MiB", "1TiB"))

@@ -16,6 +16,7 @@ from core.config import Select
 from core.observability import metrics
 from objstore_imports.isolation import python_command
 from objstore_select.protocol import HEADER, Kind
+from objstore_select.slots import Slots, TenantId
 
 
 class Worker:
@@ -82,28 +83,21 @@ def _spawn(connection: socket.socket, memory_bytes: int) -> subprocess.Popen[byt
 
 
 class WorkerPool:
-    """The workers of one server process. Queries get them in the order in which they ask."""
+    """The workers of one server process."""
 
     def __init__(self, settings: Select) -> None:
         self.settings = settings
         self.workers: set[Worker] = set()
         self._idle: dict[Worker, asyncio.TimerHandle] = {}
-        self._slots = asyncio.Semaphore(settings.processes)
-        self._waiting = 0
-
-    @property
-    def is_full(self) -> bool:
-        """Whether a new query would have to wait."""
-        return self._slots.locked()
+        self.slots = Slots(settings)
 
     @asynccontextmanager
-    async def worker(self) -> AsyncIterator[Worker]:
+    async def worker(self, tenant: TenantId) -> AsyncIterator[Worker]:
         """Borrow a worker. It is killed afterwards unless it has been marked reusable.
 
         Raises `SlowDown` if too many queries are waiting, or if none comes free in time.
         """
-        await self._take_slot()
-        try:
+        async with self.slots.hold(tenant):
             worker = self._take_idle() or await Worker.start(self.settings.memory_bytes)
             self.workers.add(worker)
             worker.is_reusable = False
@@ -111,26 +105,10 @@ class WorkerPool:
                 yield worker
             finally:
                 self._give_back(worker)
-        finally:
-            self._slots.release()
 
     async def close(self) -> None:
         """End every worker. Queries that are running fail."""
         await asyncio.gather(*[self._end(worker) for worker in list(self.workers)])
-
-    async def _take_slot(self) -> None:
-        if self.is_full and self._waiting >= self.settings.queue:
-            raise errors.SlowDown("Too many queries are waiting. Try again later.")
-        self._waiting += 1
-        metrics.select_waiting.add()
-        try:
-            async with asyncio.timeout(self.settings.queue_timeout_s):
-                await self._slots.acquire()
-        except TimeoutError:
-            raise errors.SlowDown("No query worker came free in time. Try again later.") from None
-        finally:
-            self._waiting -= 1
-            metrics.select_waiting.add(by=-1)
 
     def _take_idle(self) -> Worker | None:
         while self._idle:

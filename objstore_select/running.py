@@ -14,6 +14,7 @@ from objstore_select.events import Counters, Event, KeepAlive, Progress, Records
 from objstore_select.pool import Worker, WorkerPool
 from objstore_select.protocol import COUNTERS, RANGE, Kind
 from objstore_select.request import SelectRequest
+from objstore_select.slots import TenantId
 
 log = logging.getLogger(__name__)
 
@@ -38,8 +39,11 @@ class ObjectReader(Protocol):
 class RunningQuery:
     """Starts a query. The caller takes events until `Stats` or an error, and must call `close`."""
 
-    def __init__(self, pool: WorkerPool, request: SelectRequest, reader: ObjectReader) -> None:
+    def __init__(
+        self, pool: WorkerPool, tenant: TenantId, request: SelectRequest, reader: ObjectReader
+    ) -> None:
         self._pool = pool
+        self._tenant = tenant
         self._request = request
         self._reader = reader
         self._events: asyncio.Queue[Event | errors.StoreError] = asyncio.Queue(1)
@@ -85,10 +89,10 @@ class RunningQuery:
     async def _run(self) -> None:
         started, outcome = clock.monotonic(), "cancelled"
         last: Stats | errors.StoreError
-        self._is_parsing = not self._pool.is_full
+        self._is_parsing = self._pool.slots.is_free_for(self._tenant)
         try:
             try:
-                async with self._pool.worker() as worker:
+                async with self._pool.worker(self._tenant) as worker:
                     last = await self._run_in_time(worker)
             finally:
                 await self._reader.close()

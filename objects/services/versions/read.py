@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from uuid import UUID
+
 from buckets.values import BucketView
 from core.errors import AccessDenied, NoSuchKey
 from core.ranges import ByteRange
@@ -60,6 +62,12 @@ class Readable:
         """The version as it is stored, which for a large object is its manifest."""
         assert self._found.version is not None
         return self._found.version
+
+    @property
+    def caller_tenant_id(self) -> UUID | None:
+        """None for an anonymous request."""
+        caller = self._found.caller
+        return None if caller is None else caller.tenant_id
 
     async def as_large_object(self, store: Store) -> LargeObject | None:
         return await LargeObject.of(store, self._who, self._found)

@@ -27,7 +27,8 @@ async def start(
     )
     readable.require_restored()
     await readable.require_key(store)
-    query = RunningQuery(store.select_workers, request, _VersionReader(store, readable))
+    reader = _VersionReader(store, readable)
+    query = RunningQuery(store.select_workers, readable.caller_tenant_id, request, reader)
     await query.begin()
     return query
 

@@ -60,7 +60,7 @@ async def new_pool(monkeypatch):
 
 def start(pool, reader=None, sql=ALL, input=CSV):
     request = SelectRequest(expression=sql, input=input, output=CsvOutput())
-    return RunningQuery(pool, request, reader or Reader())
+    return RunningQuery(pool, None, request, reader or Reader())
 
 
 async def finish(query):
