@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any
@@ -19,6 +20,8 @@ Event = tuple[str, Any]
 
 _STARTS = ("start_map", "start_array")
 _ENDS = ("end_map", "end_array")
+# The escape of a high surrogate, followed by anything but that of a low one.
+_UNPAIRED = re.compile(r"\\u[dD][89abAB]..(?:[^\\]|\\[^u]|\\u[^dD]|\\u[dD][^c-fC-F])")
 
 
 def read(chunks: Iterable[bytes], path: Sequence[Step]) -> Iterator[Any]:
@@ -33,7 +36,7 @@ def _event_batches(chunks: Iterable[bytes]) -> Iterator[list[Event]]:
     parser = ijson.basic_parse_coro(events, multiple_values=True)
     offset = token_bytes = 0
     is_blank = True
-    for piece in text.decoded(chunks):
+    for piece in _without_unpaired(text.decoded(chunks)):
         if not piece:
             continue  # the parser takes no bytes for the end of its input
         data = piece.encode()
@@ -53,6 +56,16 @@ def _event_batches(chunks: Iterable[bytes]) -> Iterator[list[Event]]:
     _feed(parser, b"\n", offset)
     _feed(parser, None, offset)
     yield events
+
+
+def _without_unpaired(pieces: Iterable[str]) -> Iterator[str]:
+    """The parser would silently put another character in the place of an unpaired surrogate."""
+    recent = ""
+    for piece in pieces:
+        recent = (recent[-9:] + piece).replace("\\\\", "__")
+        if match := _UNPAIRED.search(recent):
+            raise errors.JSONParsingError(f"A string has the unpaired surrogate {match[0][:6]}.")
+        yield piece
 
 
 def _feed(parser: Any, data: bytes | None, offset: int) -> None:

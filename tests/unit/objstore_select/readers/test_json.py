@@ -87,3 +87,14 @@ def test_both_types_follow_a_path_alike(value, steps):
 def test_a_string_that_is_cut_off_at_the_end_is_an_error(kind):
     with fails("JSONParsingError"):
         rows(ALL, '"whole"\n"cut', kind)
+
+
+@pytest.mark.parametrize("piece_bytes", [1, 1000])
+def test_a_document_does_not_replace_an_unpaired_surrogate(piece_bytes):
+    def read(data):
+        return values(ALL, data, DOCUMENT, piece_bytes=piece_bytes)
+
+    assert read(r'"\ud83d\ude00 \\ud83d "') == [["\U0001f600 \\ud83d "]]
+    for data in (r'"\ud83d"', r'"\\\ud83d\u0041"', r'"\ud83d\ud83d\ude00"'):
+        with fails("JSONParsingError", "surrogate"):
+            read(data)
