@@ -25,3 +25,12 @@ def test_the_explorer_runs_queries_and_shows_the_schema(page, rest):
     page.locator("#type-Query").get_by_role("link", name="Bucket", exact=True).click()
     expect(page.locator("#type-Bucket").get_by_text("delimiter").first).to_be_visible()
     assert_accessible(page)
+
+
+def test_the_navigation_fits_a_phone(page):
+    page.set_viewport_size({"width": 375, "height": 700})
+    page.goto("/graphql")
+
+    assert page.evaluate("document.documentElement.scrollWidth") <= 375
+    overflowing = "links => links.filter(link => link.scrollWidth > link.clientWidth).length"
+    assert page.locator(".sidebar nav a").evaluate_all(overflowing) == 0
