@@ -124,3 +124,16 @@ def test_each_field_is_a_line_of_the_access_log(site, api, s3, bucket):
     [line] = [one for one in records(delivered(site, s3, logs)) if one[7] == "k"]
     assert line[5:7] == [response["X-Request-Id"], "API.DELETE.OBJECT"]
     assert line[8].startswith("DELETE /graphql")
+
+
+def test_a_policy_sees_the_source_of_a_copy(api, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"a")
+    condition = {"StringLike": {"s3:x-amz-copy-source": f"*{bucket}/k"}}
+    user = api.new_user(
+        {"Effect": "Allow", "Action": "s3:*", "Resource": "*"},
+        {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "*", "Condition": condition},
+    )
+
+    source = {"x-amz-copy-source": f"{bucket}/k"}
+    assert user.s3("PUT", f"/{bucket}/copy", headers=source).status == 403
+    assert codes(user, f"mutation {{ {copy(bucket, bucket)} }}") == ["AccessDenied"]

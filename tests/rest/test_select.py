@@ -4,8 +4,11 @@ import gzip
 import json
 
 import pytest
+from django.test import Client
 
+from core.io import bridge
 from objstore_select.running import RunningQuery
+from rest.transfers import RAW_HEADERS
 from tests.rest.boto import refused
 from tests.rest.test_access_logs import delivered, records
 from tests.rest.test_encryption import CUSTOMER, STRANGER, customer_headers
@@ -201,3 +204,23 @@ def test_queries_are_in_the_access_log(site, api, s3, bucket):
         ("REST.POST.SELECT", "k", "200"),
         ("API.POST.SELECT", "k", "200"),
     ]
+
+
+def test_the_console_begins_a_query_after_its_thread_has_returned(site, api, s3, bucket):
+    logs = api.new_bucket()
+    run_json("access_log", "enable", bucket, f"{logs}/log/")
+    pending = Client().post(
+        f"/api/v1/buckets/{bucket}/select",
+        {"key": "later", "expression": ALL, "input": {"csv": {}}},
+        content_type="application/json",
+        headers={"Authorization": f"Bearer {api.secret}"},
+        **{RAW_HEADERS: {}},
+    )
+    s3.put_object(Bucket=bucket, Key="later", Body=b"a")
+
+    download = bridge.run(pending.finish(None))
+
+    assert b'{"records":' in download.getvalue()
+    download.close()
+    logged = [(one[6], one[9]) for one in records(delivered(site, s3, logs))]
+    assert sorted(logged) == [("API.POST.SELECT", "200"), ("REST.PUT.OBJECT", "200")]

@@ -55,3 +55,17 @@ def test_a_query_stops_when_its_rest_client_leaves(store, bucket, endless):
         pid = busy_query_process(store)
 
     wait_for(lambda: not psutil.pid_exists(pid), "the end of the query")
+
+
+def test_the_console_answers_an_early_error_with_its_status(store, s3, bucket):
+    url, operator = store.console()
+    s3.put_object(Bucket=bucket, Key="small", Body=b"a\nb\n")
+
+    def post(sql):
+        body = {"key": "small", "expression": sql, "input": {"csv": {}}}
+        tenant = {"X-Objstore-Tenant": "main"}
+        return operator.post(f"{url}/buckets/{bucket}/select", json=body, headers=tenant)
+
+    refused = post("SELECT")
+    assert (refused.status_code, refused.json()["code"]) == (400, "ParseUnexpectedToken")
+    assert "stats" in json.loads(post(SQL).text.splitlines()[-1])
