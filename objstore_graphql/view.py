@@ -31,7 +31,7 @@ class GraphqlRequest(Shape):
 
 class GraphqlView(ApiView):
     role: ClassVar[str | None] = None
-    http_method_names: Sequence[str] = ("post",)  # type: ignore[misc,assignment]
+    http_method_names: Sequence[str] = ("post",)
 
     def dispatch(self, request: Any, *args: Any, **kwargs: Any) -> Any:
         if request.method == "GET" and "text/html" in request.headers.get("Accept", ""):
