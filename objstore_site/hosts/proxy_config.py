@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from django.core.management.base import CommandError
 from msgspec.structs import replace
 
-from core.config import Config, config
+from core.config import Config, Swift, config
 from objstore_django.commands import Answer, NounCommand, Options, number
 from objstore_site.ha.roster import Profile
 from objstore_site.ha.site import Site
@@ -37,7 +37,7 @@ def declare(command: NounCommand) -> None:
         metavar="ADDRESS",
         help="the balancer's address; default: 0.0.0.0. With ::, it takes IPv6 and IPv4",
     )
-    for service, port in (("s3", 8000), ("console", 8001)):
+    for service, port in (("s3", 8000), ("console", 8001), ("swift", 8002)):
         verb.add_argument(
             f"--listen-{service}-port",
             type=number(1, 65535, int),
@@ -60,18 +60,21 @@ def declare(command: NounCommand) -> None:
 
 
 def _proxy_config(options: Options) -> Answer:
-    profiles = _profiles(config())
+    profiles, swift = _profiles(config()), config().swift
     balancer = Balancer(
         address=_listen_address(options["listen"]),
         s3_port=options["listen_s3_port"],
         console_port=options["listen_console_port"],
+        swift_port=None if swift.port is None else options["listen_swift_port"],
         certificate=_path(options["certificate"]) if options["certificate"] else "",
         verify_name=network.normalize(options["verify_name"]) if options["verify_name"] else "",
         verify_ca=_path(options["verify_ca"]),
-        backends=tuple(map(_backend, profiles)),
+        backends=tuple(_backend(profile, swift) for profile in profiles),
     )
     if balancer.s3_port == balancer.console_port:
         raise CommandError("S3 and the console need different ports.")
+    if balancer.swift_port in (balancer.s3_port, balancer.console_port):
+        raise CommandError("Swift needs a port of its own. Choose one with --listen-swift-port.")
     text = _RENDERERS[options["program"]](balancer)
     warnings = [*_unreachable(profiles), *_advice(balancer, config())]
     sys.stderr.writelines(f"Warning: {warning}\n" for warning in warnings)
@@ -106,11 +109,14 @@ def _from_node_table() -> list[Profile]:
     return [Profile(name=name, address=address) for address, name in sorted(names.items())]
 
 
-def _backend(profile: Profile) -> Backend:
+def _backend(profile: Profile, swift: Swift) -> Backend:
+    """Hosts do not announce a Swift port, so each is taken to have this host's."""
+    swift_host = _target(profile, _ANY_IPV6 if swift.host else profile.s3_host)
     return Backend(
         name=re.sub(r"[^A-Za-z0-9_.-]", "_", profile.name),
         s3=f"{_target(profile, profile.s3_host)}:{profile.s3_port}",
         console=f"{_target(profile, profile.console_host)}:{profile.console_port}",
+        swift="" if swift.port is None else f"{swift_host}:{swift.port}",
         serves_https=profile.serves_https,
     )
 

@@ -38,11 +38,12 @@ _NGINX_PROXYING = """\
 
 @dataclass(frozen=True, kw_only=True)
 class Backend:
-    """One host. `s3` and `console` have the form `ADDRESS:PORT`."""
+    """One host. Each service is `ADDRESS:PORT`; `swift` is empty if that API is off."""
 
     name: str
     s3: str
     console: str
+    swift: str
     serves_https: bool
 
 
@@ -53,6 +54,7 @@ class Balancer:
     address: str
     s3_port: int
     console_port: int
+    swift_port: int | None
     certificate: str
     verify_name: str
     verify_ca: str
@@ -70,7 +72,11 @@ def nginx(balancer: Balancer) -> str:
     scheme = "https" if backends[0].serves_https else "http"
     listen = " ssl" if balancer.certificate else ""
     listen += " ipv6only=off" if balancer.address == "::" else ""
-    address = bracketed(balancer.address)
+    address, swift = bracketed(balancer.address), ""
+    if balancer.swift_port is not None:
+        upstream = _nginx_upstream("swift", [backend.swift for backend in backends])
+        server = _nginx_data_server("swift", f"{address}:{balancer.swift_port}{listen}", scheme)
+        swift = f"\n{upstream}\n\n{server}\n"
     return f"""{_HEADING}
 worker_processes auto;
 worker_rlimit_nofile 16384;
@@ -89,18 +95,8 @@ http {{
 
 {_nginx_upstream("console", [backend.console for backend in backends])}
 
-    server {{
-        listen {address}:{balancer.s3_port}{listen};
-
-        location / {{
-            proxy_pass {scheme}://objstore_s3;
-            mirror ready;
-            mirror_request_body off;
-        }}
-
-{_nginx_ready_check(scheme)}
-    }}
-
+{_nginx_data_server("s3", f"{address}:{balancer.s3_port}{listen}", scheme)}
+{swift}
     server {{
         listen {address}:{balancer.console_port}{listen};
 
@@ -112,7 +108,22 @@ http {{
 """
 
 
-def _nginx_ready_check(scheme: str) -> str:
+def _nginx_data_server(service: str, listen: str, scheme: str) -> str:
+    return f"""\
+    server {{
+        listen {listen};
+
+        location / {{
+            proxy_pass {scheme}://objstore_{service};
+            mirror ready;
+            mirror_request_body off;
+        }}
+
+{_nginx_ready_check(service, scheme)}
+    }}"""
+
+
+def _nginx_ready_check(service: str, scheme: str) -> str:
     return f"""\
         # nginx counts a 503 only if it can repeat the request, and a streamed body cannot be
         # repeated. So each write also asks one host for /ready. Without a leading slash, this
@@ -123,7 +134,7 @@ def _nginx_ready_check(scheme: str) -> str:
                 return 204;
             }}
             set $args "";
-            proxy_pass {scheme}://objstore_s3/ready;
+            proxy_pass {scheme}://objstore_{service}/ready;
             proxy_method GET;
             proxy_pass_request_headers off;
             proxy_pass_request_body off;
@@ -169,6 +180,8 @@ def _nginx_tls(balancer: Balancer) -> str:
 
 def haproxy(balancer: Balancer) -> str:
     """A whole haproxy.cfg."""
+    port = balancer.swift_port
+    swift = "" if port is None else f"\n{_haproxy_service(balancer, 'swift', port)}\n"
     return f"""{_HEADING}
 global
     maxconn 4096
@@ -190,7 +203,7 @@ defaults
 {_haproxy_service(balancer, "s3", balancer.s3_port)}
 
 {_haproxy_service(balancer, "console", balancer.console_port)}
-"""
+{swift}"""
 
 
 def _haproxy_service(balancer: Balancer, service: str, port: int) -> str:
@@ -200,12 +213,12 @@ def _haproxy_service(balancer: Balancer, service: str, port: int) -> str:
     scheme, verify = "https" if balancer.certificate else "http", "verify none"
     if balancer.verify_name:
         verify = f"verify required ca-file {balancer.verify_ca} verifyhost {balancer.verify_name}"
-    ready, running = [], []
+    ready, running, is_probed = [], [], service != "console"
     for backend in balancer.backends:
-        place = backend.s3 if service == "s3" else backend.console
+        place = {"s3": backend.s3, "console": backend.console, "swift": backend.swift}[service]
         server = f"    server {backend.name} {place}"
         server += f" ssl {verify}" if backend.serves_https else ""
-        ready.append(f"{server} {'check' if service == 's3' else f'track s3_ready/{backend.name}'}")
+        ready.append(f"{server} {'check' if is_probed else f'track s3_ready/{backend.name}'}")
         running.append(f"{server} check")
     return "\n".join(
         [
@@ -217,7 +230,7 @@ def _haproxy_service(balancer: Balancer, service: str, port: int) -> str:
             f"    default_backend {service}_ready",
             "",
             f"backend {service}_ready",
-            *(["    option httpchk GET /ready"] if service == "s3" else []),
+            *(["    option httpchk GET /ready"] if is_probed else []),
             *ready,
             "",
             f"backend {service}_running",

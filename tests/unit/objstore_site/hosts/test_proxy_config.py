@@ -65,13 +65,14 @@ class MockHost(ThreadingHTTPServer):
 def printed(tmp_path, monkeypatch):
     """Runs the command in the home of the first of these hosts."""
 
-    def run(profiles, *arguments, trusted=()):
+    def run(profiles, *arguments, trusted=(), swift_port=None):
         own, settings = profiles[0], config()
         settings = replace(
             settings,
             home=tmp_path,
             s3=replace(settings.s3, host=own.s3_host, port=own.s3_port),
             console=replace(settings.console, host=own.console_host, port=own.console_port),
+            swift=replace(settings.swift, port=swift_port),
             tls=replace(settings.tls, cert_file=tmp_path if own.serves_https else None),
             proxy=replace(settings.proxy, trusted=trusted),
         )
@@ -133,7 +134,7 @@ def start(request, printed, tmp_path):
         stack.callback(host.shutdown)
         return host
 
-    def run(*options, addresses=("127.0.0.1",) * 3, certificate=None):
+    def run(*options, addresses=("127.0.0.1",) * 3, certificate=None, swift_port=None):
         hosts, consoles = ([mock(one, certificate) for one in addresses] for _ in range(2))
         profiles = [
             profile(
@@ -147,7 +148,8 @@ def start(request, printed, tmp_path):
         ]
         front = Front(hosts, consoles, free_ports(2), certificate)
         ports = ("--listen-s3-port", front.s3_port, "--listen-console-port", front.console_port)
-        text = printed(profiles, program, "--listen", "127.0.0.1", *ports, *options)["config"]
+        arguments = (program, "--listen", "127.0.0.1", *ports, *options)
+        text = printed(profiles, *arguments, swift_port=swift_port)["config"]
         process = balancers.start(program, text, tmp_path)
         stack.callback(process.wait)
         stack.callback(process.terminate)
@@ -168,6 +170,23 @@ def test_s3_and_the_console_reach_every_host_by_ipv4_ipv6_or_name(start):
     for port, hosts in ((front.s3_port, front.hosts), (front.console_port, front.consoles)):
         answers = {front.ask(port=port) for _ in range(20)}
         assert answers == {(200, b"%d" % host.server_port) for host in hosts}
+
+
+def test_swift_reaches_the_hosts_that_serve_it(start):
+    with MockHost("127.0.0.1", None) as swift:
+        [port] = free_ports(1)
+        addresses = ("127.0.0.1", "127.0.0.2")
+        front = start(
+            "--listen-swift-port", port, addresses=addresses, swift_port=swift.server_port
+        )
+
+        def is_served():
+            return all(front.ask("PUT", body=b"x", port=port) == (200, b"x") for _ in range(4))
+
+        wait_for(is_served, "the host without Swift to be avoided")
+        swift.shutdown()
+    assert swift.requests
+    assert not front.requests
 
 
 @pytest.mark.parametrize("path", ["/b//a/../%2Fx%20+y?uploads&z=%2f", "/ready/key"])
