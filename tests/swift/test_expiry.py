@@ -3,8 +3,10 @@
 from unittest.mock import patch
 
 import pytest
+from django.db import transaction
 
 from objects.services.lifecycle import delete_at as service
+from objstore_django import statements
 from tests.rest.boto import read
 from tests.support.work import perform
 from tests.swift.steps import make_due, names, versions
@@ -23,6 +25,14 @@ def test_a_due_object_is_hidden_at_once_and_deleted_by_the_job(api, bucket, monk
     monkeypatch.setattr(service, "_DUE", service._DUE.replace("LIMIT 256", "LIMIT 2"))
     perform(delete_at)
     assert names(api, f"/{bucket}") == ["later"]
+
+
+def test_a_pass_does_not_visit_objects_that_are_not_due(api, bucket):
+    api.swift("PUT", f"/{bucket}/k", b"data", SOON, expect=201)
+    with transaction.atomic():
+        statements.changed("SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off")
+        plan = statements.rows(f"EXPLAIN {service._DUE}", *service.START)
+    assert [line for (line,) in plan if "Index Cond" in line and "<=" in line]
 
 
 def test_in_a_versioned_bucket_it_adds_one_marker(api, versioned):

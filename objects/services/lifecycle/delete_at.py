@@ -17,10 +17,11 @@ from objstore_django import statements
 # A position is a time and a version id. Times have ten digits, so they sort as text.
 START = ("", "00000000-0000-0000-0000-000000000000")
 
+# With `now()`, unlike `clock_timestamp()`, the index scan ends at the first time in the future.
 _DUE = f"""
     SELECT headers ->> 'x-delete-at', id, bucket_id, key FROM version
      WHERE {EXPIRING} AND (headers ->> 'x-delete-at', id) > (%s, %s::uuid)
-       AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM clock_timestamp()))::bigint::text
+       AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM now()))::bigint::text
        AND NOT lock_hold AND (lock_until > clock_timestamp()) IS NOT TRUE
      ORDER BY 1, 2 LIMIT {BATCH_KEYS}
 """
