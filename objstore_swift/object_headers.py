@@ -36,8 +36,14 @@ async def stored_headers(request: Request, store: Store) -> dict[str, str]:
     if (delete_at := _delete_at(sent)) is not None:
         headers[DELETE_AT] = str(min(delete_at, _LATEST))
     if DYNAMIC in headers:
-        await manifests.check_dynamic(store, request.who, request.tenant_id, headers[DYNAMIC])
+        await check_dynamic(request, store, headers[DYNAMIC])
     return headers
+
+
+async def check_dynamic(request: Request, store: Store, header: str) -> None:
+    await manifests.check_dynamic(
+        store, request.who, request.tenant_id, request.bucket, request.key, header
+    )
 
 
 def metadata(request: Request, inherited: Mapping[str, str] | None = None) -> dict[str, str]:

@@ -21,7 +21,7 @@ from core.observability import metrics
 from objects import blocking
 from objects.models import Version
 from objstore_django import statements
-from replication import backlog, links, ordering, source_access
+from replication import backlog, large_objects, links, ordering, source_access
 from replication.changes import Change
 from replication.errors import Down, Refused, Unavailable, reason_of
 from replication.links import delegation_of
@@ -160,6 +160,8 @@ class Sender:
             result = _Result(change.transfer)
             try:
                 await source_access.authorize(self._principal, change)
+                if self._target.keeps_identity:
+                    await large_objects.require_segments_replicated(change)
                 result.is_done = await self._target.apply(change)
             except Exception as error:
                 if not isinstance(error, Refused | Unavailable | StoreError):

@@ -100,7 +100,9 @@ class BucketConfiguration:
             block = self.public_access
             if self.ownership == ENFORCED:
                 raise AccessControlListNotSupported(bucket_name=self._bucket)
-            if document.read.is_public and (block.block_public_acls or block.block_public_policy):
+            is_blocked = block.block_public_acls or block.block_public_policy
+            # Swift clients cannot see the block, so an ACL that it would disable is refused too.
+            if document.read.is_public and (is_blocked or self.ignores_referrers):
                 raise AccessDenied("Referrer ACLs are blocked by the bucket's public access block.")
         elif isinstance(document, BucketPolicy):
             if document.compiled.is_public and self.public_access.block_public_policy:

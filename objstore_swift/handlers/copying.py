@@ -7,7 +7,7 @@ from dataclasses import replace
 from urllib.parse import quote
 
 from core import clock
-from core.errors import InvalidArgument, PreconditionFailed
+from core.errors import InvalidArgument, NoSuchKey, PreconditionFailed
 from objects.services import copy
 from objects.services.containers import accounts, containers, manifests
 from objects.services.large_objects.assembly import AssembledBody
@@ -17,7 +17,7 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.conditions import READ_HEADERS, judge_source, told_date
 from objects.values.draft import Draft
-from objstore_swift import object_headers
+from objstore_swift import object_headers, whole_segments
 from objstore_swift.handlers import reading, writing
 from objstore_swift.request import ACCOUNT_PREFIX, Request, decoded_path, is_true
 from objstore_swift.response import Response
@@ -46,7 +46,10 @@ async def put(request: Request, store: Store) -> Response:
         tenant_id = await accounts.tenant_id(store, account.removeprefix(ACCOUNT_PREFIX))
     reader = replace(request.who, confined_to=tenant_id)
     bucket = await containers.bucket_name(store, reader, tenant_id, container)
-    source = await reading.find(request, store, reader, bucket, key)
+    source_key, version_hex = whole_segments.parse(key)
+    source = await reading.find(request, store, reader, bucket, source_key)
+    if version_hex not in (None, source.stored.id.hex):
+        raise NoSuchKey()
     if not request.bucket:  # as in Swift, an error about the source comes first
         request.bucket = await containers.bucket_name(
             store, request.who, request.tenant_id, request.container
@@ -110,8 +113,7 @@ async def _draft(request: Request, store: Store, source: Readable) -> Draft:
         kept, inherited = {name: kept[name] for name in names}, {}
     headers = kept | await object_headers.stored_headers(request, store)
     if swift_headers.DYNAMIC in kept:
-        manifest = headers[swift_headers.DYNAMIC]
-        await manifests.check_dynamic(store, request.who, request.tenant_id, manifest)
+        await object_headers.check_dynamic(request, store, headers[swift_headers.DYNAMIC])
     return object_headers.draft_of(request, headers, object_headers.metadata(request, inherited))
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 
-from core.errors import AccessDenied, EntityTooLarge, InvalidArgument, StoreError
+from core.errors import AccessDenied, EntityTooLarge, InvalidArgument, NoSuchKey, StoreError
 from core.io import progress
 from core.io.streams import read_all
 from objects.services import buckets
 from objects.services.containers import containers, manifests, updates
 from objects.store import Store
-from objstore_swift import reports
+from objstore_swift import reports, whole_segments
 from objstore_swift.capabilities import MAX_BULK_DELETES
 from objstore_swift.request import Request, decoded_path
 from objstore_swift.response import Response, status_line, status_of
@@ -24,7 +24,11 @@ async def delete(request: Request, store: Store) -> Response:
     if "x-if-delete-at" in request.headers:
         raise InvalidArgument("X-If-Delete-At is not supported.")
     if request.query.get("multipart-manifest") != "delete":
-        await updates.delete(store, request.who, request.bucket, request.key)
+        try:
+            await updates.delete(store, request.who, request.bucket, request.key)
+        except NoSuchKey:
+            if whole_segments.parse(request.key)[1] is None:
+                raise
         return Response(204)
     deletion = _Deletion(request, store)
     for paths in await manifests.deletion_order(store, request.who, request.bucket, request.key):

@@ -25,7 +25,7 @@ from objects.services.versions.read import Readable
 from objects.store import Store
 from objects.values.conditions import judge_read, still_applies, told_date
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, STATIC, StaticSummary
-from objstore_swift import ranges
+from objstore_swift import ranges, whole_segments
 from objstore_swift.request import Request
 from objstore_swift.response import Response, timestamp, written_at
 
@@ -132,8 +132,10 @@ def _has_md5_etag(version: VersionView) -> bool:
 async def _static_manifest(
     request: Request, store: Store, readable: Readable, headers: dict[str, str]
 ) -> Response:
-    """An object that only passes for a static large object has no segments."""
-    listed = await manifests.static_segments(store, readable)
+    if STATIC in readable.stored.headers:
+        listed = await manifests.static_segments(store, readable)
+    else:
+        listed = whole_segments.segments_of(request.container, request.key, readable.stored)
     if request.query.get("format") == "raw":
         document = msgspec.json.encode([manifests.Entry.of(one) for one in listed])
     else:

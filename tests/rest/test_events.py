@@ -250,3 +250,13 @@ def test_the_feed_replays_one_bucket_from_a_cursor(api, other, bucket):
     ]
     assert len(api.get(url).json()["results"]) == 4
     api.get(url, cursor="-1-1-1", expect=410)
+
+
+def test_swift_writes_send_events(api, bucket, hook):
+    api.swift("PUT", f"/{bucket}/a", b"x", expect=201)
+    api.swift("POST", f"/{bucket}/a", expect=202)
+    api.swift("COPY", f"/{bucket}/a", headers={"destination": f"{bucket}/a"}, expect=201)
+    api.swift("DELETE", f"/{bucket}/a", expect=204)
+    run(hook)
+    names = [record["eventName"].partition(":")[2] for record in hook.records]
+    assert names == ["Put", "Copy", "Copy", "Delete"]

@@ -112,6 +112,19 @@ def test_referrers(site, api, bucket, path):
     set_acl(api, bucket, read=".r:*")
     site.swift("GET", f"{api.swift_account}/{bucket}", expect=401)
     assert api.get(f"buckets/{bucket}/policy-status").json()["is_public"]
+    asked = {"anonymous": True, "action": "s3:GetObject", "bucket": bucket, "key": "k"}
+    assert "X-Container-Read" in api.post("explain", asked, expect=200).json()["reason"]
+
+
+def test_a_bucket_that_is_created_again_inherits_nothing(site, api, other, bucket):
+    settings = {"x-container-read": ".r:*", "x-container-meta-temp-url-key": "secret"}
+    api.swift("POST", f"/{bucket}", headers=settings, expect=204)
+    assert api.s3("DELETE", f"/{bucket}").status == 204
+    other.swift("PUT", f"/{bucket}", expect=201)
+    other.swift("PUT", f"/{bucket}/k", b"data", expect=201)
+    site.swift("GET", f"{other.swift_account}/{bucket}/k", expect=401)
+    for owner in (api, other):
+        site.swift("GET", temp_url(owner, "GET", f"/{bucket}/k", "secret"), expect=401)
 
 
 def test_a_deny_beats_acls_and_temporary_urls(site, api, other, bucket, path):
@@ -127,9 +140,8 @@ def test_a_deny_beats_acls_and_temporary_urls(site, api, other, bucket, path):
 def test_each_public_access_block_stops_referrer_acls(site, api, s3, bucket, path, block):
     set_acl(api, bucket, read=".r:*")
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={block: True})
-    if block.startswith("Block"):
-        set_acl(api, bucket, read=".r:example.com", expect=403)
-    else:
+    set_acl(api, bucket, read=".r:example.com", expect=403)
+    if not block.startswith("Block"):
         site.swift("GET", api.swift_account + path, expect=401)
         assert site.send_s3(plain("GET", path)).status == 403
 

@@ -74,6 +74,9 @@ def test_the_swift_command(live, tree, kind):
     upload_in_parts(live, name)
     swift("download", name, "--output-dir", str(tree / "down"))
     assert files_in(tree / "down") == FILES | {"parts": b"from S3"}
+    swift("upload", name, "big", "--object-name", "parts")
+    assert live.swift.get_object(name, "parts")[1] == FILES["big"]
+    upload_in_parts(live, name)
     swift("delete", name, "big", "parts")
     assert live.swift.get_container(f"{name}_segments")[1] == []
 
@@ -98,8 +101,8 @@ def test_rclone(live, tree):
     rclone("check", "up", ":swift:rclone")
     listed = live.s3.list_objects_v2(Bucket="rclone")["Contents"]
     assert {one["Key"]: one["Size"] for one in listed} == {k: len(v) for k, v in FILES.items()}
+    upload_in_parts(live, "rclone")
     rclone("move", ":swift:rclone", ":swift:Moved")
-    upload_in_parts(live, live.swift.head_container("Moved")["x-objstore-bucket"])
     rclone("touch", ":swift:Moved/big")
     rclone("copy", ":swift:Moved", "down")
     assert files_in(tree / "down") == FILES | {"parts": b"from S3"}

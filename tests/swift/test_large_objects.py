@@ -126,7 +126,7 @@ def test_a_bad_manifest_stores_nothing(api, bucket, segments, body):
 def test_segments_stay_if_their_manifest_cannot_be_deleted(api, s3, versioned, segments):
     put_manifest(api, "static", f"/{versioned}/big", SEGMENTS)
     api.put(f"buckets/{versioned}/object-lock", {"enabled": True}, expect=200)
-    s3.put_object_legal_hold(Bucket=versioned, Key="big", LegalHold={"Status": "ON"})
+    versions(versioned).update(lock_hold=True)  # as a replica's may be, without its segments
     api.swift("DELETE", f"/{versioned}/big?multipart-manifest=delete", expect=403)
     s3.put_object_legal_hold(Bucket=versioned, Key="big", LegalHold={"Status": "OFF"})
     deny(api, versioned, "s3:DeleteObject")
@@ -148,7 +148,15 @@ def test_an_s3_multipart_object_passes_for_a_large_object(api, s3, bucket, small
     upload_parts(s3, bucket, "k", [b"ab", b"cd"])
     got = api.swift("GET", f"/{bucket}/k")
     assert (got.body, got["x-static-large-object"]) == (b"abcd", "True")
-    assert api.swift("GET", f"/{bucket}/k?multipart-manifest=get").body == b"[]"
+    [segment] = json.loads(api.swift("GET", f"/{bucket}/k?multipart-manifest=get").body)
+    api.swift("DELETE", segment["name"], expect=204)
+    destination = {"destination": f"{bucket}/copy"}
+    api.swift("COPY", segment["name"], headers=destination, expect=201)
+    assert (segment["bytes"], read(s3, bucket, "copy")) == (4, b"abcd")
+    api.swift("DELETE", f"/{bucket}/copy", expect=204)
+
+    upload_parts(s3, bucket, "k", [b"ef", b"gh"])
+    api.swift("COPY", segment["name"], headers=destination, expect=404)
     api.swift("DELETE", f"/{bucket}/k?multipart-manifest=delete", expect=200)
     assert not versions(bucket)
 

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from buckets.configuration.acl import Acl
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.object_lock import DefaultRetention
 from core.errors import (
     AccessDenied,
     InvalidArgument,
@@ -89,12 +90,16 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     except InvalidRequest:
         raise NoSuchVersion("The version is a delete marker.", key=item.key) from None
     assert source.bucket is not None
-    headers, large = version.headers, None
+    headers, large = version.headers, await LargeObject.of(store, who, source)
     # A move or restore keeps a manifest, whose containers are those of its own tenant.
-    if item.operation == "copy" or source.bucket.tenant_id != target.bucket.tenant_id:
-        large = await LargeObject.of(store, who, source)
-        headers = swift_headers.without(headers, swift_headers.ALL)
-    elif item.operation == "restore":
+    is_copied = item.operation == "copy" or source.bucket.tenant_id != target.bucket.tenant_id
+    # A default retention would protect the manifest, and not its segments.
+    if is_copied or target.bucket.configuration.get(DefaultRetention) is not None:
+        headers = swift_headers.without(headers, swift_headers.MANIFESTS)
+    elif large is not None:
+        await large.verify(store)
+        large = None
+    if is_copied or item.operation == "restore":
         headers = swift_headers.without(headers, frozenset({swift_headers.DELETE_AT}))
     draft = Draft(
         headers=headers,

@@ -29,11 +29,12 @@ from objects.access import authorization
 from objects.access.absence import authorize_existing
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
+from objects.access.screening import screen
 from objects.encryption import data_keys
 from objects.metadata.found import VersionView
 from objects.services.containers.containers import bucket_name
 from objects.services.containers.updates import has_expired
-from objects.services.large_objects import segments
+from objects.services.large_objects import locks, segments
 from objects.services.large_objects.segments import Segment
 from objects.services.versions import read, write
 from objects.store import Store
@@ -102,6 +103,7 @@ async def put_static(
     if problems := [one for one in results if isinstance(one, tuple)]:
         raise InvalidSegments(problems=problems)
     checked = [one for one in results if isinstance(one, _Checked)]
+    await locks.check_new_static(store, found.bucket, [one.segment for one in checked])
     document = msgspec.json.encode([one.segment for one in checked])
     summary = StaticSummary(
         sum(len(one.segment.part) for one in checked),
@@ -119,12 +121,18 @@ async def put_static(
     return await write.put(store, who, bucket, key, Whole(document), draft)
 
 
-async def check_dynamic(store: Store, who: Requester, tenant: UUID | None, header: str) -> None:
-    """Refuse a manifest for objects that its writer cannot read.
+async def check_dynamic(
+    store: Store, who: Requester, tenant: UUID | None, bucket: str, key: str, header: str
+) -> None:
+    """Refuse a manifest for objects that its writer cannot read, or that would not be retained.
 
     Otherwise the writer could read them through a link that somebody else signs for the manifest.
     """
     container, prefix = swift_headers.dynamic_source(header)
+    target = await authorization.find(store, who, bucket)
+    screen(target, who, "PutObject", key)
+    assert target.bucket is not None
+    await locks.check_new_dynamic(store, target.bucket, header)
     try:
         name = await bucket_name(store, who, tenant, container)
     except NoSuchBucket:
@@ -133,6 +141,10 @@ async def check_dynamic(store: Store, who: Requester, tenant: UUID | None, heade
     if not (
         authorization.allows(found, who, "ListObjects", None, Parameters(prefix=prefix))
         and authorization.allows(found, who, "GetObject", prefix, NO_PARAMETERS)
+        and all(
+            authorization.allows(found, who, "GetObject", one.place[1], NO_PARAMETERS)
+            for one in await segments.list_dynamic(store, who, target.bucket.tenant_id, header)
+        )
     ):
         raise AccessDenied("Writing a manifest needs the right to list and read its segments.")
 

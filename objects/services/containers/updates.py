@@ -14,6 +14,7 @@ from objects.engine.copying import PlannedCopy
 from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.services.access_logs import recording
+from objects.services.large_objects import locks
 from objects.services.versions import delete as deleting
 from objects.store import Store
 from objects.values import swift_headers
@@ -55,6 +56,8 @@ async def replace_metadata(
         if version is None:
             raise NoSuchKey(key=key)
         await authorization.count_against_bucket(store, who, found)
+        if swift_headers.STATIC in version.headers and draft.lock.mode is None:
+            await locks.check_rewritten(store, found)
         planned = PlannedCopy(store, found, found, key, draft)
         planned.row.body["owner_id"] = version.extra.get("owner_id")
         async with planned.staged(store):

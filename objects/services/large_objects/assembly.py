@@ -6,29 +6,32 @@ still have the ETag and size that the manifest recorded.
 
 from __future__ import annotations
 
+import asyncio
 import copy
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from typing import Protocol
 
 from core.errors import NoSuchBucket, NoSuchKey, SegmentUnavailable
-from core.io import progress
 from core.io.streams import PIECE
 from core.ranges import ByteRange
-from objects.access.absence import authorize_existing
-from objects.access.parameters import NO_PARAMETERS
+from objects.access.absence import Existing
 from objects.access.requester import Requester
 from objects.engine import reading
 from objects.engine.reading import Reading
 from objects.metadata.found import Found, VersionView
 from objects.services.access_logs import recording
 from objects.services.large_objects import segments
+from objects.services.large_objects.finder import SegmentFinder
 from objects.services.large_objects.segments import Segment
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, StaticSummary
 
 Piece = bytes | bytearray | memoryview
+
+MAX_CHECKED_SEGMENTS = 100_000
+_AT_ONCE = 32
 
 
 class LargeObject:
@@ -39,13 +42,8 @@ class LargeObject:
     ) -> None:
         assert found.bucket is not None
         assert found.version is not None
-        self._tenant_id = found.bucket.tenant_id
-        self._who, self._found, self._segments = (
-            segments.within(who, self._tenant_id),
-            found,
-            listed,
-        )
-        self._buckets: dict[str, str] = {}
+        self._found, self._segments = found, listed
+        self._finder = SegmentFinder(who, found.bucket.tenant_id)
         self.version = _described(found.version, size, etag)
 
     @classmethod
@@ -64,12 +62,18 @@ class LargeObject:
             )
         except NoSuchBucket:
             raise NoSuchKey("The container of the object's segments does not exist.") from None
+        if not listed and not found.version.is_latest:
+            raise SegmentUnavailable("The segments of this earlier version have been deleted.")
         return cls(who, found, sum(one.size for one in listed), segments.etag_of(listed), listed)
 
     async def segments(self, store: Store) -> list[Segment]:
         if self._segments is None:
-            self._segments = await _load(store, self._found)
+            self._segments = await load(store, self._found)
         return self._segments
+
+    async def verify(self, store: Store) -> None:
+        """Raise unless each segment exists and the requester may read it. Reads no content."""
+        await find_all(store, self._finder, await self.segments(store))
 
     async def open(self, store: Store, part: ByteRange | None = None) -> Reading:
         """A first segment that cannot be read is an error before a response has begun."""
@@ -100,7 +104,9 @@ class LargeObject:
             for start in range(part.start, part.stop, PIECE):
                 yield segment.data[start : min(start + PIECE, part.stop)]
             return
-        found = await self._find(store, segment)
+        found = (await self._finder.find(store, segment)).found
+        who, (_, key) = self._finder.who, segment.place
+        recording.add_step(store, who, found, "REST.GET.SEGMENT", key, object_size=segment.size)
         version = reading.require_readable(found)
         if swift_headers.STATIC not in version.headers:
             async with aclosing(_stored(store, version, part)) as pieces:
@@ -109,30 +115,10 @@ class LargeObject:
             return
         if depth > segments.MAX_DEPTH:
             raise SegmentUnavailable("The manifests are nested too deeply.")
-        nested = await _load(store, found)
+        nested = await load(store, found)
         async with aclosing(self._pieces(store, nested, part, depth + 1)) as pieces:
             async for piece in pieces:
                 yield piece
-
-    async def _find(self, store: Store, segment: Segment) -> Found:
-        container, key = segment.place
-        try:
-            if container not in self._buckets:
-                self._buckets[container] = await segments.bucket_of(
-                    store, self._tenant_id, container
-                )
-            found, _, version = await authorize_existing(
-                store, self._who, "GetObject", self._buckets[container], key, NO_PARAMETERS
-            )
-        except (NoSuchBucket, NoSuchKey):
-            raise SegmentUnavailable(f"The segment {segment.name} is missing.") from None
-        summary = StaticSummary.of(version.headers)
-        size = version.size if summary is None else summary.size
-        if (version.etag.removesuffix(ETAG_SUFFIX), size) != (segment.hash, segment.size):
-            raise SegmentUnavailable(f"The segment {segment.name} has changed.")
-        recording.add_step(store, self._who, found, "REST.GET.SEGMENT", key, object_size=size)
-        progress.advance()
-        return found
 
 
 class Source(Protocol):
@@ -190,8 +176,30 @@ async def _stored(store: Store, version: VersionView, part: ByteRange) -> AsyncG
         await opened.close()
 
 
-async def _load(store: Store, found: Found) -> list[Segment]:
-    version = reading.require_readable(found)
+async def find_all(
+    store: Store, finder: SegmentFinder, listed: Sequence[Segment]
+) -> list[Existing]:
+    """The versions of these segments, and of those of the manifests among them."""
+    found: list[Existing] = []
+    seen: set[tuple[str, str]] = set()
+    while fresh := {(s.name, s.hash): s for s in listed if s.name and (s.name, s.hash) not in seen}:
+        seen.update(fresh)
+        level, listed = list(fresh.values()), []
+        for start in range(0, len(level), _AT_ONCE):
+            batch = level[start : start + _AT_ONCE]
+            for one in await asyncio.gather(*(finder.find(store, segment) for segment in batch)):
+                found.append(one)
+                if swift_headers.STATIC in one.version.headers:
+                    listed += await load(store, one.found)
+                if len(seen) + len(listed) > MAX_CHECKED_SEGMENTS:
+                    raise SegmentUnavailable(f"It has over {MAX_CHECKED_SEGMENTS} segments.")
+    return found
+
+
+async def load(store: Store, found: Found, *, even_if_archived: bool = False) -> list[Segment]:
+    """The entries of a static manifest. The caller has authorized this."""
+    version = found.version if even_if_archived else reading.require_readable(found)
+    assert version is not None
     if version.size > segments.MAX_MANIFEST_BYTES:
         raise SegmentUnavailable("The manifest is too large.")
     pieces = [bytes(one) async for one in _stored(store, version, ByteRange(0, version.size))]

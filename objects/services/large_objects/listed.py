@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from datetime import datetime
 from typing import Any
 
 from buckets.values import BucketView
@@ -18,13 +19,20 @@ MAX_SEGMENTS_PER_PAGE = 100_000
 
 _HEADERS = """
     SELECT key, CASE WHEN is_null THEN 'null' ELSE replace(id::text, '-', '') END,
-           is_latest, headers
-      FROM version WHERE bucket_id = %s AND key = ANY (%s) AND etag LIKE '%%-01'
+           CASE WHEN %(at)s::timestamptz IS NULL THEN is_latest
+                ELSE id = (SELECT id FROM version_at(v.bucket_id, v.key, %(at)s)) END, headers
+      FROM version v WHERE bucket_id = %(bucket)s AND key = ANY (%(keys)s) AND etag LIKE '%%-01'
 """
 
 
 async def show_assembled(
-    store: Store, who: Requester, bucket: BucketView, rows: list[Any], *, of_versions: bool
+    store: Store,
+    who: Requester,
+    bucket: BucketView,
+    rows: list[Any],
+    *,
+    of_versions: bool,
+    at: datetime | None = None,
 ) -> None:
     """Change the `ObjectRow`s or `VersionRow`s in place. Without manifests, this is no query."""
     etag_at = 5 if of_versions else 2
@@ -33,10 +41,10 @@ async def show_assembled(
         return
     stored: dict[tuple[str, str | None], dict[str, str]] = {}
     keys = [rows[place][0] for place in places]
-    for key, wire_id, is_latest, headers in await store.lanes.fetch(
-        LISTING, _HEADERS, (bucket.id, keys)
+    for key, wire_id, is_current, headers in await store.lanes.fetch(
+        LISTING, _HEADERS, {"bucket": bucket.id, "keys": keys, "at": at}
     ):
-        if of_versions or is_latest:
+        if of_versions or is_current:
             stored[key, wire_id if of_versions else None] = headers
     budget = MAX_SEGMENTS_PER_PAGE
     for place in places:

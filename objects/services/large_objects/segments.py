@@ -106,4 +106,5 @@ def _listed(container: str, row: ListedObject) -> Segment:
         name=f"/{container}/{row.key}",
         size=row.size if summary is None else summary.size,
         hash=row.etag.removesuffix(swift_headers.ETAG_SUFFIX),
+        sub_slo=summary is not None,
     )

@@ -15,6 +15,7 @@ from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.engine import paging
 from objects.metadata.found import BucketView
+from objects.services.large_objects.listed import show_assembled
 from objects.store import Store
 from objects.values import wire
 
@@ -79,12 +80,14 @@ async def list_at(
     rows = await store.lanes.fetch(LISTING, _LIST, (*scope, at, limit + 1, MAX_EXAMINED_KEYS))
     truncated = len(rows) > limit or (bool(rows) and rows[-1][0] == "stop")
     rows = rows[:limit]
-    return paging.Page(
+    page = paging.Page(
         [row[1:] for row in rows if row[0] == "object"],
         [row[1] for row in rows if row[0] == "prefix"],
         truncated,
         rows[-1][1] if truncated else None,
     )
+    await show_assembled(store, who, bucket, page.entries, of_versions=False, at=at)
+    return page
 
 
 async def version_id_at(
@@ -121,6 +124,7 @@ async def list_versions(
         prefix, delimiter = key, None
     _, bucket = await authorize_listing(store, who, LIST_VERSIONS, name, prefix, delimiter, limit)
     page = await paging.versions_of(store, bucket, prefix, delimiter, *after, limit)
+    await show_assembled(store, who, bucket, page.entries, of_versions=True)
     if key is not None and page.entries and page.entries[-1][0] != key:
         return paging.VersionPage([row for row in page.entries if row[0] == key], [], False, None)
     return page

@@ -10,6 +10,7 @@ from objects.access.requester import Requester
 from objects.engine.amending import amend
 from objects.engine.bucket_changes import actor_of
 from objects.metadata.found import Found
+from objects.services.large_objects import locks
 from objects.store import Store
 from objects.values.lock_state import Lock
 from tenants import audit
@@ -46,6 +47,7 @@ async def set_retention(
     """Replace the retention; a lock without a mode removes it. Returns the version as it was."""
     parameters = Parameters(version_id=version_id, lock=lock, bypass_governance=bypass_governance)
     selected = await _authorize(store, who, "PutObjectRetention", bucket, key, parameters)
+    await locks.check_new_lock(store, selected, lock)
     found, changed = selected.found, {"lock_mode": lock.mode, "lock_until": lock.until}
     await amend(store, found, key, changed, bypass_governance=bypass_governance)
     if bypass_governance:  # backup programs extend millions of retentions; the feed has those
@@ -60,6 +62,7 @@ async def set_legal_hold(
     """Place or remove a legal hold. Returns the version as it was."""
     parameters = Parameters(version_id=version_id, lock=Lock(hold=on))
     selected = await _authorize(store, who, "PutObjectLegalHold", bucket, key, parameters)
+    await locks.check_new_lock(store, selected, Lock(hold=on))
     await amend(store, selected.found, key, {"lock_hold": on})
     await _audit(store, selected.found, key, "object.legal_hold", on=on)
     return selected
