@@ -19,7 +19,7 @@ from objects.services.versions import write
 from objects.store import Store
 from objects.values.conditions import told_date
 from objects.values.draft import Draft, Written
-from objects.values.swift_headers import ETAG_SUFFIX
+from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX
 from objstore_swift import object_headers, reports
 from objstore_swift.capabilities import HEARTBEAT_S
 from objstore_swift.request import Request, is_true
@@ -41,7 +41,8 @@ async def put(request: Request, store: Store) -> Response:
     draft = object_headers.draft_of(request, headers, object_headers.metadata(request))
     if request.query.get("multipart-manifest") == "put":
         return await _put_manifest(request, store, draft)
-    if "x-static-large-object" in request.headers:
+    # rclone copies a static large object into a dynamic one, and sends the source's headers again.
+    if "x-static-large-object" in request.headers and DYNAMIC not in headers:
         raise InvalidArgument("X-Static-Large-Object is set by multipart-manifest=put only.")
     if (etag := object_headers.claimed_etag(request)) is not None:
         if not is_hex(etag, 32):
