@@ -2,7 +2,7 @@
 
 from django.contrib import admin
 
-from activity.models import CapacitySample, FailedRequest, TrafficSample
+from activity.models import CapacitySample, DailyTraffic, FailedRequest, TrafficSample
 from objstore_django.admin_base import ReadOnlyAdmin
 
 
@@ -22,3 +22,9 @@ class TrafficSampleAdmin(ReadOnlyAdmin):
 class CapacitySampleAdmin(ReadOnlyAdmin):
     list_display = ("at", "used_bytes", "size_bytes")
     search_fields = ("^at",)
+
+
+@admin.register(DailyTraffic)
+class DailyTrafficAdmin(ReadOnlyAdmin):
+    list_display = ("day", "tenant_id", "bucket", "requests", "bytes_in", "bytes_out")
+    search_fields = ("=tenant_id", "bucket")

@@ -61,3 +61,29 @@ class CapacitySample(models.Model):
 
     def __str__(self) -> str:
         return str(self.at)
+
+
+class DailyTraffic(models.Model):
+    """One bucket's requests on one day in UTC. The row outlives the bucket."""
+
+    id = models.BigAutoField(primary_key=True)
+    day = models.DateField()
+    tenant_id = models.UUIDField()
+    bucket = models.TextField(db_collation="C", help_text="Empty for the tenant's other requests.")
+    requests = models.BigIntegerField()
+    bytes_in = models.BigIntegerField()
+    bytes_out = models.BigIntegerField()
+    journaled_requests = models.BigIntegerField(
+        db_default=0, help_text="The counts are copied to the journal only when this changes."
+    )
+
+    class Meta:
+        db_table = "daily_traffic"
+        verbose_name_plural = "daily traffic"
+        constraints = [
+            models.UniqueConstraint(fields=["tenant_id", "day", "bucket"], name="daily_traffic_key")
+        ]
+        indexes = [models.Index(fields=["day"], name="daily_traffic_day")]
+
+    def __str__(self) -> str:
+        return f"{self.bucket} on {self.day}"

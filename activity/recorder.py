@@ -16,6 +16,7 @@ from uuid import UUID
 
 import orjson
 
+from buckets.values import BucketView
 from core import clock
 
 log = logging.getLogger(__name__)
@@ -30,6 +31,7 @@ KEPT_FAILURES = 500
 FAILURES_PER_BATCH = 50
 FLUSH_EVERY_S = 5.0
 _MAX_TEXT_LENGTH = 300
+_LAST_FLUSH_S = 2.0
 
 # Runs a statement that has one parameter.
 Execute = Callable[[str, str], Awaitable[object]]
@@ -74,12 +76,25 @@ class Recorder:
 
     def __init__(self) -> None:
         self._traffic: dict[UUID | None, _Traffic] = defaultdict(_Traffic)
+        # Requests, bytes in and bytes out, by tenant and bucket.
+        self._daily: dict[tuple[UUID, str], list[int]] = defaultdict(lambda: [0, 0, 0])
         self._failures: dict[tuple[object, ...], Failure] = {}
         self._failures_by_tenant: Counter[UUID | None] = Counter()
 
     def count(
-        self, tenant_id: UUID | None, status: int, duration_s: float, bytes_in: int, bytes_out: int
+        self,
+        tenant_id: UUID | None,
+        status: int,
+        duration_s: float,
+        bytes_in: int,
+        bytes_out: int,
+        bucket: BucketView | None = None,
     ) -> None:
+        """`tenant_id` is the caller's. A refused request adds nothing to a bucket's usage."""
+        if bucket is not None and status not in (401, 403):
+            self._count_daily((bucket.tenant_id, bucket.name), bytes_in, bytes_out)
+        elif tenant_id is not None:
+            self._count_daily((tenant_id, ""), bytes_in, bytes_out)
         traffic = self._traffic[tenant_id]
         traffic.latencies[bisect_left(LATENCY_BOUNDS_S, duration_s)] += 1
         traffic.bytes_in += bytes_in
@@ -88,6 +103,12 @@ class Recorder:
             traffic.server_errors += 1
         elif status >= 400:
             traffic.client_errors += 1
+
+    def _count_daily(self, owner: tuple[UUID, str], bytes_in: int, bytes_out: int) -> None:
+        sums = self._daily[owner]
+        sums[0] += 1
+        sums[1] += bytes_in
+        sums[2] += bytes_out
 
     def add_failure(self, failure: Failure) -> None:
         """Describe a request that was also counted. Similar ones share an entry."""
@@ -108,12 +129,22 @@ class Recorder:
             except Exception as error:
                 log.warning("Request history was not saved: %s", error)
 
+    async def close(self, execute: Execute) -> None:
+        """Save what is left, unless the database keeps a stopping process waiting."""
+        try:
+            async with asyncio.timeout(_LAST_FLUSH_S):
+                await self.flush(execute)
+        except Exception as error:
+            log.warning("Request history was not saved: %r", error)
+
     async def flush(self, execute: Execute) -> None:
         if not self._traffic:
             return
         traffic, self._traffic = self._traffic, defaultdict(_Traffic)
         failures, self._failures = self._failures, {}
         self._failures_by_tenant.clear()
+        daily = [[*owner, *sums] for owner, sums in self._daily.items()]
+        self._daily.clear()
         total = traffic.pop(None, _Traffic())
         for counted in traffic.values():
             total.add(counted)
@@ -123,6 +154,7 @@ class Recorder:
             "kept_steps": KEPT_STEPS,
             "kept_failures": KEPT_FAILURES,
             "traffic": [{"tenant_id": tenant, **asdict(one)} for tenant, one in traffic.items()],
+            "daily": daily,
             "failures": [
                 {name: _storable(value) for name, value in asdict(failure).items()}
                 for failure in failures.values()

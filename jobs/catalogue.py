@@ -249,6 +249,11 @@ USAGE = Family(
     does="Aggregates usage deltas into bucket totals.",
     every_s=5,
 )
+DAILY_TRAFFIC = Family(
+    name="daily_traffic",
+    does="Copies the counts of requests by day to the journal, and deletes expired ones.",
+    every_s=3600,
+)
 INDEXES = Family(
     name="indexes",
     does="Builds missing database indexes without blocking writes.",
@@ -258,6 +263,14 @@ BATCH = Family(
     name="batch",
     does="Deletes, copies, moves or restores the objects below a prefix for a user.",
     subject="bucket and request",
+    external=True,
+)
+INVENTORY = Family(
+    name="inventory",
+    does="Queues the inventory reports that are due, or writes one.",
+    subject="report, or nothing",
+    every_s=900,
+    slice_s=10.0,
     external=True,
 )
 BACKUP = Family(

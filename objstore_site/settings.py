@@ -50,6 +50,7 @@ INSTALLED_APPS = [
     "journal",
     "activity",
     "objstore_events",
+    "objstore_inventory",
     "replication",
     "objstore_backup",
     "workers",

@@ -47,6 +47,7 @@ class Application:
         for task in self._tasks:
             task.cancel()
         await self._gateway.readiness.close()
+        await self._gateway.activity.close(self._save_activity)
         await self._store.close()
         self._write_metrics()
         if self._log is not None:

@@ -169,7 +169,9 @@ class Gateway:
         metrics.swift_bytes.add(("in",), by=request.bytes_in)
         metrics.swift_bytes.add(("out",), by=request.bytes_out)
         tenant_id = request.caller.tenant_id if request.caller else None
-        self.activity.count(tenant_id, status, duration_s, request.bytes_in, request.bytes_out)
+        self.activity.count(
+            tenant_id, status, duration_s, request.bytes_in, request.bytes_out, request.who.bucket
+        )
         if error is not None and status >= 400:
             failure = Failure(
                 tenant_id=tenant_id,

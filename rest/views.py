@@ -183,6 +183,11 @@ class DataView(ApiView):
             call(admission.admit, self.requester, self.kwargs.get("bucket"))
             metrics.rate_accepted.add()
 
+    def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        response = super().dispatch(request, *args, **kwargs)
+        response.bucket = self.logged.bucket
+        return response
+
     def finished(self, outcome: Outcome) -> None:
         if not getattr(outcome, "is_pending", False):
             self.logged.finish(outcome)

@@ -85,6 +85,7 @@ class Application:
             self._recording.cancel()
         if self._gateway is not None:
             await self._gateway.close()
+            await self._gateway.activity.close(self._save_activity)
         if self._store is not None:
             await self._store.close()
         if self._settings is not None:

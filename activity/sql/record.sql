@@ -29,6 +29,15 @@ BEGIN
      WHERE (s.tenant_id, s.step_s) = (w.tenant_id, w.step_s)
        AND s.at < w.at - make_interval(secs => w.step_s * (batch ->> 'kept_steps')::integer);
 
+    INSERT INTO daily_traffic AS d (day, tenant_id, bucket, requests, bytes_in, bytes_out)
+    SELECT (now() AT TIME ZONE 'UTC')::date, (one ->> 0)::uuid, one ->> 1,
+           (one ->> 2)::bigint, (one ->> 3)::bigint, (one ->> 4)::bigint
+      FROM jsonb_array_elements(batch -> 'daily') one
+    ON CONFLICT (tenant_id, day, bucket) DO UPDATE SET
+        requests = d.requests + excluded.requests,
+        bytes_in = d.bytes_in + excluded.bytes_in,
+        bytes_out = d.bytes_out + excluded.bytes_out;
+
     -- A request that was not authenticated concerns the owner of its bucket.
     WITH written AS (
         INSERT INTO failed_request

@@ -57,6 +57,7 @@ COLLECTIONS = (
 _TABS = (
     *((one.label, one.url, one.role) for one in COLLECTIONS),
     ("Limits", "/ui/access/limits/", _ADMIN),
+    ("Usage", "/ui/access/usage/", _ADMIN),
     ("Audit log", "/ui/access/audit/", _ADMIN),
     ("Failed requests", "/ui/access/failures/", _ADMIN),
 )

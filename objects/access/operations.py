@@ -202,6 +202,9 @@ _BUCKETS = {
     "DeleteBucketTagging": _setting(Need("s3:PutBucketTagging"), keys=_keys("aws:tagkeys")),
     "TagResource": _setting(Need("s3:TagResource"), keys=_BUCKET_TAGS),
     "UntagResource": _setting(Need("s3:UntagResource"), keys=_keys("aws:tagkeys")),
+    "PutBucketInventoryConfiguration": _setting(
+        Need("s3:PutInventoryConfiguration"), keys=_keys("s3:inventoryaccessibleoptionalfields")
+    ),
     # Limits on versions delete data, as lifecycle rules do.
     "PutBucketVersioning": _setting(
         Need("s3:PutBucketVersioning"),
@@ -261,7 +264,6 @@ _PLAIN_SETTINGS = {
     "DeleteBucketAnalyticsConfiguration": "s3:PutAnalyticsConfiguration",
     "ListBucketInventoryConfigurations": "s3:GetInventoryConfiguration",
     "GetBucketInventoryConfiguration": "s3:GetInventoryConfiguration",
-    "PutBucketInventoryConfiguration": "s3:PutInventoryConfiguration",
     "DeleteBucketInventoryConfiguration": "s3:PutInventoryConfiguration",
     "ListBucketMetricsConfigurations": "s3:GetMetricsConfiguration",
     "GetBucketMetricsConfiguration": "s3:GetMetricsConfiguration",

@@ -66,6 +66,7 @@ class Parameters:
     location: str | None = None
     object_lock: bool = False
     changes_version_limits: bool = False
+    inventory_fields: Sequence[str] = ()
 
     @classmethod
     def of_draft(cls, draft: Draft) -> Parameters:
@@ -233,6 +234,7 @@ VALUES: dict[str, Callable[[AccessRequest], Sequence[str]]] = {
     "s3:delimiter": lambda r: _or_default(r.parameters.delimiter, ""),
     "s3:if-match": lambda r: _given(r.parameters.conditions.if_match),
     "s3:if-none-match": _if_none_match,
+    "s3:inventoryaccessibleoptionalfields": lambda r: r.parameters.inventory_fields,
     "s3:locationconstraint": lambda r: _or_default(r.parameters.location, config().s3.region),
     "s3:max-keys": _limit,
     "s3:object-lock-legal-hold": _legal_hold,

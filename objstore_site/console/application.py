@@ -54,6 +54,7 @@ class Console:
         response = await self._respond(scope, exchange)
         context: RequestContext | None = getattr(response, "request_context", None)
         tenant_id = getattr(response, "tenant_id", None)
+        bucket = getattr(response, "bucket", None)
         try:
             if context and isinstance(response, PendingResponse):
                 with acting_as(context):
@@ -66,7 +67,7 @@ class Console:
             if context:
                 metrics.rest_requests.add((context.operation, str(response.status_code)))
                 metrics.rest_duration.observe(monotonic() - began, (context.operation,))
-                self.history.add(scope, response, context, tenant_id, monotonic() - began)
+                self.history.add(scope, response, context, tenant_id, monotonic() - began, bucket)
 
     def close(self) -> None:
         self._threads.shutdown(cancel_futures=True)

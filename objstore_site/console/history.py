@@ -11,6 +11,7 @@ from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
 from activity.recorder import Failure, Recorder
+from buckets.values import BucketView
 from core.request_context import RequestContext
 from objstore_django import statements
 from objstore_site.console.exchange import Message
@@ -22,7 +23,11 @@ class RestHistory:
         self._recorder = Recorder()
 
     async def run(self) -> None:
-        await self._recorder.run(lambda sql, batch: asyncio.to_thread(_execute, sql, batch))
+        """Until it is cancelled, which saves the last counts."""
+        try:
+            await self._recorder.run(_execute_aside)
+        finally:
+            await self._recorder.close(_execute_aside)
 
     def add(
         self,
@@ -31,12 +36,13 @@ class RestHistory:
         context: RequestContext,
         tenant_id: UUID | None,
         duration_s: float,
+        bucket: BucketView | None = None,
     ) -> None:
         """Bytes are the declared lengths, so a body that is sent in chunks counts as none."""
         status = response.status_code
         received = dict(scope["headers"]).get(b"content-length", 0) if status < 300 else 0
         sent = 0 if scope["method"] == "HEAD" else response.get("Content-Length", "0")
-        self._recorder.count(tenant_id, status, duration_s, int(received), int(sent))
+        self._recorder.count(tenant_id, status, duration_s, int(received), int(sent), bucket)
         is_problem = status >= 400 and response.get("Content-Type") == problems.MEDIA_TYPE
         if not is_problem or not isinstance(response, HttpResponse):
             return
@@ -55,6 +61,10 @@ class RestHistory:
             request_id=context.request_id,
         )
         self._recorder.add_failure(failure)
+
+
+async def _execute_aside(statement: str, batch: str) -> None:
+    await asyncio.to_thread(_execute, statement, batch)
 
 
 def _execute(statement: str, batch: str) -> None:

@@ -117,4 +117,5 @@ async def _serve(
         except OSError as error:
             log.warning("metrics cannot be written", extra={"why": str(error)})
     recording.cancel()
+    await asyncio.wait([recording])
     serving.result()

@@ -22,6 +22,7 @@ PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.
 OWN = {"identity", "bucket_list", "tenant_list", "user_list", "access_key_list", "token_list"}
 OWN |= {"console_account_list", "usage_list", "built_in_policy_list", "kms_key_list"}
+OWN |= {"daily_traffic_list", "daily_traffic_export"}
 OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "session")}
 # Optional fields that are sent too, because they select the target or complete the request.
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
@@ -143,11 +144,12 @@ def test_nothing_is_read_or_changed_without_the_right(schema, values, api, other
             continue
         for headers in ({}, {"X-Objstore-Tenant": api.tenant.name}):
             response = caller.request(method, path, body, headers=headers)
+            content = response.getvalue()
             if not caller.secret:
                 is_right = response.status_code == 401
             elif method == "GET" and (resource in OWN or (resource == "tenant" and is_member)):
                 is_right = response.status_code in (200, 403)
-                is_right &= not any(text in response.text for text in private)
+                is_right &= not any(text.encode() in content for text in private)
             else:
                 is_right = response.status_code in (403, 404) or "AlreadyExists" in response.text
             if not is_right:

@@ -176,6 +176,10 @@ BODIES = {
     "<ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>",
     "PutObjectRetention": "<Retention/>",
     "PutBucketLogging": "<BucketLoggingStatus/>",
+    "PutBucketInventoryConfiguration": "<InventoryConfiguration><Id>a</Id><IsEnabled>false</IsEnabled>"
+    "<Destination><S3BucketDestination><Bucket>arn:aws:s3:::{bucket}</Bucket><Format>CSV</Format>"
+    "</S3BucketDestination></Destination><IncludedObjectVersions>All</IncludedObjectVersions>"
+    "<Schedule><Frequency>Daily</Frequency></Schedule></InventoryConfiguration>",
     "PutBucketWebsite": "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix>"
     "</IndexDocument></WebsiteConfiguration>",
     "PutObjectLegalHold": "<LegalHold><Status>OFF</Status></LegalHold>",

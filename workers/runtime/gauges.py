@@ -16,6 +16,7 @@ from objects.services.tiers import report as tier_report
 from objstore_backup import status as backup_status
 from objstore_django import statements
 from objstore_events import delivery
+from objstore_inventory import schedule as inventory_schedule
 from replication import links
 from storage_nodes.cluster import exposure, survey
 from storage_nodes.models import Drive, Node
@@ -88,6 +89,7 @@ def measure() -> None:
     availability.measure()
     backup_status.measure()
     delivery.measure()
+    inventory_schedule.measure()
     links.measure()
     tier_report.measure()
     usage = statements.rows(USAGE, most=MOST_BUCKETS)

@@ -33,6 +33,7 @@ TABS = {
     "notifications": "Notifications",
     "website": "Website",
     "logging": "Logs",
+    "inventory": "Inventory",
     "connect": "Connect",
 }
 

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import re
-from collections.abc import Sequence
 from dataclasses import replace
 
 from buckets import control
@@ -14,14 +11,11 @@ from buckets.configuration.acl import LOG_DELIVERY
 from buckets.values import BucketView
 from core.errors import AccessDenied, InvalidTargetBucketForLogging, NoSuchBucket
 from core.names import check_bucket_name
-from objects.access import authorization
+from objects.access import authorization, service_principals
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition
 from objects.store import Store
-from tenants.policy.parser import ARN_PREFIX, VERSIONS
-from tenants.policy.patterns import Context
-from tenants.policy.statements import EVERYONE
 from tenants.principal import SYSTEM
 
 SERVICE = "logging.s3.amazonaws.com"
@@ -29,37 +23,20 @@ SERVICE = "logging.s3.amazonaws.com"
 
 def require_accepted(source: BucketView, target: BucketView, prefix: str, name: str = "") -> None:
     """Raise unless the target's policy or ACL lets the log service write below the prefix."""
-    is_own, configuration = source.tenant_id == target.tenant_id, target.configuration
-    keys: dict[str, Sequence[str]] = {
-        "aws:principalisawsservice": ("true",),
-        "aws:principalservicename": (SERVICE,),
-        "aws:securetransport": ("true",),
-        "aws:sourceaccount": (source.account_id, source.canonical_id),
-        "aws:sourcearn": (ARN_PREFIX + source.name,),
-    }
-    resources = [f"{ARN_PREFIX}{target.name}/{prefix}{end}" for end in ("", name)]
-    is_allowed = bool(
-        is_own
-        and configuration.ownership != ENFORCED
-        and configuration.acl.find([LOG_DELIVERY], "WRITE")
+    decision = service_principals.decide(SERVICE, source, target, [prefix, prefix + name])
+    if decision is False:
+        raise AccessDenied(f"The policy of {target.name} denies the delivery of logs.")
+    is_allowed = decision or (
+        source.tenant_id == target.tenant_id
+        and target.configuration.ownership != ENFORCED
+        and target.configuration.acl.find([LOG_DELIVERY], "WRITE")
     )
-    for one in configuration.policy.statements_for("s3:PutObject") if configuration.policy else ():
-        names = [f"Service:{SERVICE}"] + ([] if one.decision.allowed else [EVERYONE])
-        if any(one.applies(arn, lambda key: keys.get(key, ()), names) for arn in resources):
-            if not one.decision.allowed:
-                raise AccessDenied(f"The policy of {target.name} denies the delivery of logs.")
-            # Without a condition on the source, the statement would admit every tenant.
-            is_allowed |= is_own or not one.applies(resources[0], _without_source(keys), names)
     if not is_allowed:
         raise AccessDenied(
             f"The policy of {target.name} must allow s3:PutObject to the service {SERVICE}"
             f" for the source {source.name}.",
             field="target_bucket",
         )
-
-
-def _without_source(keys: dict[str, Sequence[str]]) -> Context:
-    return lambda key: () if key.startswith("aws:source") else keys.get(key, ())
 
 
 async def configure(
@@ -116,20 +93,4 @@ def find_target(name: str) -> BucketView:
 
 def accepting_policy(target: BucketView, source: BucketView, prefix: str) -> BucketPolicy:
     """The target's policy, with a statement that accepts the source's log."""
-    stored = target.configuration.get(BucketPolicy)
-    document = json.loads(stored.text) if stored else {"Version": VERSIONS[0], "Statement": []}
-    listed = document["Statement"]
-    listed = listed if isinstance(listed, list) else [listed]
-    statement = {
-        "Effect": "Allow",
-        "Principal": {"Service": SERVICE},
-        "Action": "s3:PutObject",
-        # `?` stands for the characters that would be wildcards or variables.
-        "Resource": f"{ARN_PREFIX}{target.name}/{re.sub(r'[*$]', '?', prefix)}*",
-        "Condition": {
-            "ArnEquals": {"aws:SourceArn": ARN_PREFIX + source.name},
-            "StringEquals": {"aws:SourceAccount": source.account_id},
-        },
-    }
-    document["Statement"] = listed if statement in listed else [*listed, statement]
-    return BucketPolicy.loads(json.dumps(document, ensure_ascii=False), target.name)
+    return service_principals.accepting_policy(SERVICE, source, target, prefix)

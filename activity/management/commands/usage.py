@@ -1,0 +1,40 @@
+"""`manage.py usage daily`."""
+
+from __future__ import annotations
+
+from datetime import date
+
+from activity import daily
+from core.errors import InvalidArgument, NoSuchEntity
+from objstore_django.commands import Answer, NounCommand, Options
+from tenants.models import Tenant
+
+
+class Command(NounCommand):
+    help = "Show requests and bytes by day."
+
+    def verbs(self) -> None:
+        verb = self.verb("daily", self.daily, "List the requests and bytes of each bucket by day.")
+        verb.add_argument("--since", type=date.fromisoformat, metavar="DAY", help="As 2026-01-31.")
+        verb.add_argument("--until", type=date.fromisoformat, metavar="DAY", help="Inclusive.")
+        verb.add_argument("--tenant")
+        verb.add_argument("--bucket")
+        verb.add_argument("--by", choices=("bucket", "tenant"), default="bucket")
+        verb.add_argument("--csv", action="store_true", help="Print CSV with a heading.")
+
+    def daily(self, options: Options) -> Answer:
+        if options["csv"] and options["json"]:
+            raise InvalidArgument("Choose either --csv or --json.")
+        tenants = Tenant.objects.all()
+        if options["tenant"] and not (tenants := tenants.filter(name=options["tenant"])):
+            raise NoSuchEntity(f"There is no tenant {options['tenant']}.")
+        selection = daily.Selection(
+            tenants=tenants,
+            since=options["since"],
+            until=options["until"],
+            bucket=options["bucket"],
+            by_bucket=options["by"] == "bucket",
+        )
+        if options["csv"]:
+            return "".join(daily.as_csv(selection)).replace("\r\n", "\n")
+        return [row | {"day": str(row["day"])} for row in daily.all_rows(selection)]

@@ -1,0 +1,88 @@
+"""A bucket's inventory reports."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Any
+
+from django import forms
+
+from core.errors import AccessDenied
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.fields import choices, exact_text, flag
+from dashboard.router import page
+from objstore_inventory import configuration
+from rest.configuration import Json
+
+
+class ReportForm(SettingsForm):
+    part = "inventory"
+
+    id = forms.CharField(label="Name", max_length=64)
+    enabled = flag("Enabled", initial=True)
+    frequency = forms.ChoiceField(choices=choices(configuration.FREQUENCIES))
+    prefix: Any = exact_text("Prefix")
+    versions = forms.ChoiceField(choices=choices(configuration.VERSIONS))
+    optional_fields = forms.MultipleChoiceField(
+        required=False,
+        choices=choices(configuration.OPTIONAL_FIELDS),
+        widget=forms.CheckboxSelectMultiple({"class": "columns"}),
+        initial=["Size", "LastModifiedDate"],
+    )
+    destination_bucket = forms.CharField(
+        help_text="If you may edit its policy, that gets a statement that accepts the report."
+    )
+    destination_prefix = exact_text("Destination prefix")
+    destination_account = forms.CharField(required=False, help_text="Who must own the bucket.")
+    format = forms.ChoiceField(choices=choices(configuration.FORMATS))
+    encryption = forms.ChoiceField(
+        required=False, choices=choices(configuration.ALGORITHMS, "The destination's default")
+    )
+    kms_key_id = forms.CharField(label="KMS key", required=False)
+
+    headings = {"prefix": "What to list", "destination_bucket": "Where to write it"}
+
+
+@page("buckets/<str:bucket>/inventory/", "bucket_inventory")
+class InventoryView(RulesPage):
+    tab = "inventory"
+    noun = "report"
+    rule_form = ReportForm
+    columns = ("Name", "Lists", "Schedule", "Destination", "Last report")
+    advice = "Write a daily or weekly list of this bucket's objects into another bucket."
+
+    def to_document(self, rules: list[Json]) -> Json:
+        return {"reports": rules} if rules else {}
+
+    def cells(self, rule: Json) -> Sequence[str]:
+        scope = scope_of(rule) + (", with all versions" if rule["versions"] == "All" else "")
+        destination = f"{rule['destination_bucket']}/{rule['destination_prefix'] or ''}"
+        schedule = f"{rule['frequency']}, as {rule['format']}"
+        return rule["id"], scope, schedule, destination, self._last_runs.get(rule["id"], "")
+
+    def save(self, part: str, document: Json, etag: str) -> None:
+        super().save(part, document, etag)
+        edited = self.request.POST.get("id", "").strip()
+        for report in document.get("reports", ()):
+            if report["id"] == edited and report["enabled"]:
+                # Otherwise the list says what the report is waiting for.
+                with suppress(AccessDenied):
+                    source = {"source_bucket": self.bucket, "id": edited}
+                    self.api.post(
+                        f"buckets/{report['destination_bucket']}/inventory-sources", source
+                    )
+
+    @cached_property
+    def _last_runs(self) -> dict[str, str]:
+        runs = self.api.get(f"{self.resource}/inventory/status")["results"]
+        return {run["id"]: _describe(run) for run in runs}
+
+
+def _describe(run: Json) -> str:
+    if run["last_error"]:
+        return f"Waiting: {run['last_error']}"
+    if run["last_started"] is None:
+        return "None yet"
+    return f"{run['last_started'][:10]}, {run['last_rows']:,} rows"

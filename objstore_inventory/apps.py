@@ -1,0 +1,8 @@
+"""The Django application `objstore_inventory`."""
+
+from django.apps import AppConfig
+
+
+class InventoryConfig(AppConfig):
+    name = "objstore_inventory"
+    verbose_name = "Inventory"

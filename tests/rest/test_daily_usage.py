@@ -1,0 +1,92 @@
+"""Requests and bytes by day."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from activity.models import DailyTraffic
+from core import clock
+from objstore_django import statements
+from tests.rest.logins import logged_in
+from tests.support.commands import run_json
+from tests.support.work import perform
+from workers.handlers.housekeeping.daily_traffic import daily_traffic
+
+
+def totals(api, **query):
+    """By bucket, over all days: a test may pass midnight."""
+    sums = {}
+    for row in api.get("usage/daily", expect=200, **query).json()["results"]:
+        counts = (row["requests"], row["bytes_in"], row["bytes_out"])
+        sums[row["bucket"]] = tuple(
+            map(sum, zip(sums.get(row["bucket"], (0, 0, 0)), counts, strict=True))
+        )
+    return sums
+
+
+def add(api, day, bucket, requests=1):
+    return DailyTraffic.objects.create(
+        day=day,
+        tenant_id=api.tenant.id,
+        bucket=bucket,
+        requests=requests,
+        bytes_in=10,
+        bytes_out=2**40,
+    )
+
+
+def test_requests_count_for_the_buckets_tenant_unless_they_are_denied(site, api, other, bucket):
+    api.s3("PUT", f"/{bucket}/public", b"12345", {"x-amz-acl": "public-read"})
+    site.flush_activity()
+    assert other.s3("GET", f"/{bucket}/public", headers={"range": "bytes=0-2"}).status == 206
+    assert other.s3("HEAD", f"/{bucket}").status == 403
+    site.flush_activity()
+
+    assert totals(api) == {bucket: (2, 5, 3)}
+    assert totals(other) == {"": (1, 0, 0)}
+    assert totals(other, tenant=api.tenant.name) == {}
+
+
+def test_days_are_paged_filtered_summed_and_exported(api, operator):
+    for day in ("2026-03-01", "2026-03-02"):
+        for bucket in ("", "a-bucket", "b-bucket"):
+            add(api, day, bucket)
+    name, seen, cursor = api.tenant.name, [], ""
+    while cursor is not None:
+        page = api.get("usage/daily", limit=2, cursor=cursor).json()
+        seen, cursor = seen + page["results"], page["next_cursor"]
+
+    assert [(row["day"][-1], row["bucket"][:1]) for row in seen] == [
+        (day, bucket) for day in "12" for bucket in ("", "a", "b")
+    ]
+    assert totals(api, since="2026-03-02", bucket="a-bucket") == {"a-bucket": (1, 10, 2**40)}
+    exported = operator.get("usage/daily.csv", tenant=name, by="tenant", until="2026-03-01")
+    assert exported.getvalue().decode().splitlines() == [
+        "day,tenant,bucket,requests,bytes_in,bytes_out",
+        f"2026-03-01,{name},,3,30,{3 * 2**40}",
+    ]
+    assert run_json("usage", "daily", "--tenant", name) == seen
+    assert "a-bucket" in logged_in(api).get("/ui/access/usage/?since=2026-03-01").text
+
+
+@pytest.mark.parametrize(
+    "query", [{"since": "March"}, {"since": "2026-03-02", "until": "2026-03-01"}, {"cursor": "x"}]
+)
+def test_a_wrong_period_or_cursor_is_refused(api, query):
+    api.get("usage/daily", expect=400, **query)
+
+
+def test_the_hourly_job_journals_counts_and_keeps_thirteen_months(api, monkeypatch):
+    monkeypatch.setattr(clock, "now", lambda: datetime(2027, 1, 15, tzinfo=UTC))
+    kept = add(api, datetime(2025, 12, 1, tzinfo=UTC).date(), "kept")
+    add(api, kept.day - timedelta(days=1), "expired")
+    DailyTraffic.objects.filter(pk=kept.pk).update(requests=7)
+    journaled = """SELECT (body -> 'row' ->> 'requests')::integer FROM change
+        WHERE body ->> 'table' = 'daily_traffic' AND body -> 'row' ->> 'id' = %s ORDER BY id"""
+    assert statements.rows(journaled, str(kept.pk)) == [(1,)]
+
+    perform(daily_traffic)
+    perform(daily_traffic)
+
+    assert statements.rows(journaled, str(kept.pk)) == [(1,), (7,)]
+    assert totals(api).keys() == {"kept"}
