@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from importlib.util import find_spec
 from typing import Any, Self
 
@@ -49,7 +49,8 @@ class Report:
 
     @classmethod
     def from_json(cls, stored: dict[str, Any]) -> Self:
-        return cls(**stored | {"optional_fields": tuple(stored.get("optional_fields", ()))})
+        report = cls(**stored)
+        return replace(report, optional_fields=tuple(report.optional_fields))
 
     def to_json(self) -> dict[str, Any]:
         return asdict(self) | {"optional_fields": list(self.optional_fields)}
