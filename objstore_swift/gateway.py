@@ -169,8 +169,10 @@ class Gateway:
         metrics.swift_bytes.add(("in",), by=request.bytes_in)
         metrics.swift_bytes.add(("out",), by=request.bytes_out)
         tenant_id = request.caller.tenant_id if request.caller else None
+        # A bulk request to an account looks up buckets without naming one.
+        named = request.who.bucket if request.bucket else None
         self.activity.count(
-            tenant_id, status, duration_s, request.bytes_in, request.bytes_out, request.who.bucket
+            tenant_id, status, duration_s, request.bytes_in, request.bytes_out, named
         )
         if error is not None and status >= 400:
             failure = Failure(

@@ -67,7 +67,8 @@ class Console:
             if context:
                 metrics.rest_requests.add((context.operation, str(response.status_code)))
                 metrics.rest_duration.observe(monotonic() - began, (context.operation,))
-                self.history.add(scope, response, context, tenant_id, monotonic() - began, bucket)
+                took_s = monotonic() - began
+                self.history.add(scope, exchange, response, context, tenant_id, took_s, bucket)
 
     def close(self) -> None:
         self._threads.shutdown(cancel_futures=True)

@@ -30,6 +30,8 @@ class Exchange:
         self._scope, self._receive, self._send, self._timeout_s = scope, receive, send, timeout_s
         self._unread = b""
         self._has_more = True
+        # Of the bodies, so far.
+        self.bytes_in = self.bytes_out = 0
         self.headers: dict[str, str] = {}
         for raw_name, raw_value in scope["headers"]:
             name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
@@ -86,6 +88,7 @@ class Exchange:
             if message["type"] == "http.disconnect":
                 raise IncompleteBody()
             self._unread += message["body"]
+            self.bytes_in += len(message["body"])
             self._has_more = message["more_body"]
         progress.advance()
         piece, self._unread = self._unread[:PIECE], self._unread[PIECE:]
@@ -118,6 +121,7 @@ class Exchange:
         for start in range(0, len(piece), SEND_BYTES):
             part = bytes(piece[start : start + SEND_BYTES])
             await self._emit(type="http.response.body", body=part, more_body=True)
+            self.bytes_out += len(part)
 
     async def end(self) -> None:
         await self._emit(type="http.response.body")

@@ -14,7 +14,7 @@ from activity.recorder import Failure, Recorder
 from buckets.values import BucketView
 from core.request_context import RequestContext
 from objstore_django import statements
-from objstore_site.console.exchange import Message
+from objstore_site.console.exchange import Exchange, Message
 from rest import problems
 
 
@@ -32,17 +32,16 @@ class RestHistory:
     def add(
         self,
         scope: Message,
+        exchange: Exchange,
         response: HttpResponseBase,
         context: RequestContext,
         tenant_id: UUID | None,
         duration_s: float,
         bucket: BucketView | None = None,
     ) -> None:
-        """Bytes are the declared lengths, so a body that is sent in chunks counts as none."""
         status = response.status_code
-        received = dict(scope["headers"]).get(b"content-length", 0) if status < 300 else 0
-        sent = 0 if scope["method"] == "HEAD" else response.get("Content-Length", "0")
-        self._recorder.count(tenant_id, status, duration_s, int(received), int(sent), bucket)
+        sent = 0 if scope["method"] == "HEAD" else exchange.bytes_out
+        self._recorder.count(tenant_id, status, duration_s, exchange.bytes_in, sent, bucket)
         is_problem = status >= 400 and response.get("Content-Type") == problems.MEDIA_TYPE
         if not is_problem or not isinstance(response, HttpResponse):
             return

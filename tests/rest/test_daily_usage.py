@@ -1,12 +1,18 @@
 """Requests and bytes by day."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from django.http import StreamingHttpResponse
 
 from activity.models import DailyTraffic
+from activity.recorder import Recorder
 from core import clock
+from core.config import config
+from core.request_context import RequestContext
 from objstore_django import statements
+from objstore_site.console.application import Console
 from tests.rest.logins import logged_in
 from tests.support.commands import run_json
 from tests.support.work import perform
@@ -90,3 +96,50 @@ def test_the_hourly_job_journals_counts_and_keeps_thirteen_months(api, monkeypat
 
     assert statements.rows(journaled, str(kept.pk)) == [(1,), (7,)]
     assert totals(api).keys() == {"kept"}
+
+
+@pytest.fixture
+def counted(monkeypatch):
+    """The bytes in, bytes out and bucket of each request that is counted."""
+    calls = []
+    monkeypatch.setattr(Recorder, "count", lambda _, *arguments: calls.append(arguments[3:]))
+    return calls
+
+
+def test_a_swift_bulk_delete_counts_for_no_bucket(api, bucket, counted):
+    api.swift("PUT", f"/{bucket}/key", b"12345", expect=201)
+    assert counted[-1][2].name == bucket
+
+    api.swift("POST", "?bulk-delete", f"{bucket}/key".encode(), expect=200)
+
+    assert counted[-1][2] is None
+
+
+def test_rest_counts_transferred_bytes_and_not_declared_lengths(counted):
+    def respond(*_):
+        response = StreamingHttpResponse([b"abc"], headers={"Content-Length": 2**30})
+        response.request_context = RequestContext(
+            operation="test", principal="", request_id="", source_address="", origin="rest"
+        )
+        return response
+
+    async def exchange():
+        incoming, outgoing = asyncio.Queue(), asyncio.Queue()
+        for more_body in (True, False):
+            incoming.put_nowait({"type": "http.request", "body": b"12345", "more_body": more_body})
+        scope = {
+            "method": "POST",
+            "path": "/api/v1/users",
+            "raw_path": b"/api/v1/users",
+            "query_string": b"",
+            "headers": [(b"transfer-encoding", b"chunked")],
+            "client": None,
+            "server": ("127.0.0.1", 1),
+            "http_version": "1.1",
+            "scheme": "http",
+        }
+        await Console(respond, config())(scope, incoming.get, outgoing.put)
+
+    asyncio.run(exchange())
+
+    assert counted == [(10, 3, None)]
