@@ -74,9 +74,12 @@ class Run:
         progress, target = self._progress, self._report.destination_bucket
         links = "".join(f"s3://{target}/{self._folder}{name}\n" for name, _, _ in progress.files)
         hive = f"hive/dt={progress.started:%Y-%m-%d-%H-%M}/symlink.txt"
-        self._write(hive, links.encode(), "text/plain")
         manifest = json.dumps(self._manifest(), indent=2).encode()
         stem = f"{progress.started:%Y-%m-%dT%H-%MZ}/manifest"
+        # Otherwise each attempt that is refused halfway adds versions to the destination.
+        for name in (f"{stem}.json", f"{stem}.checksum"):
+            blocking.call(destination.authorize, self._row, self._source, self._folder + name)
+        self._write(hive, links.encode(), "text/plain")
         self._write(f"{stem}.json", manifest, "application/json")
         self._write(f"{stem}.checksum", _md5(manifest).encode(), "text/plain")
         return f"{self._folder}{stem}.json"

@@ -97,7 +97,8 @@ async def accept_source(
         source = control.get(check_bucket_name(source_name))
         if source.tenant_id != target.tenant_id:
             raise AccessDenied("For another tenant's bucket, edit the policy yourself.")
-        report = _find(source, report_id).report
+        row = _find(source, report_id)
+        report = row.report
         if report.destination_bucket != target.name:
             raise InvalidArgument("The report has another destination.", field="id")
         if destination.decide(report, source, target) is None:
@@ -106,6 +107,9 @@ async def accept_source(
                 destination.SERVICE, source, target, folder
             )
             bucket_changes.configure(found, policy)
+            if report.enabled:
+                # Its first attempt has probably been refused, and is waiting to be repeated.
+                enqueue(INVENTORY, row.id)
 
     await bucket_changes.change(store, found, apply)
 

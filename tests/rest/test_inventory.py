@@ -340,3 +340,43 @@ def test_the_dashboard_adds_a_report_and_shows_its_last_run(api, bucket, target)
     etag = api.get(f"buckets/{bucket}/inventory")["ETag"]
     assert browser.post(url, {"remove": "0", "etag": etag}).status_code == 302
     api.get(f"buckets/{bucket}/inventory", expect=404)
+
+
+@pytest.mark.parametrize("key", ["aws:ResourceAccount", "s3:ResourceAccount"])
+def test_a_deny_can_name_the_destinations_account(api, s3, bucket, target, key):
+    def deny(operator):
+        condition = {operator: {key: api.tenant.account_id}}
+        return statement(target, Effect="Deny", Condition=condition)
+
+    configure(s3, bucket, configuration(target))
+    set_policy(api, target, statement(target), deny("StringEquals"))
+    with pytest.raises(NotYet):
+        write_report(bucket)
+
+    set_policy(api, target, statement(target), deny("StringNotEquals"))
+    write_report(bucket)
+    assert row_of(bucket).last_manifest
+
+
+def test_accepting_a_source_ends_the_wait_of_its_report(api, s3, bucket, target):
+    configure(s3, bucket, configuration(target))
+    job = Job.objects.filter(family="inventory", subject=str(row_of(bucket).id))
+    later = datetime.now(UTC) + timedelta(days=1)
+    job.update(run_at=later)
+
+    api.post(
+        f"buckets/{target}/inventory-sources", {"source_bucket": bucket, "id": "r"}, expect=204
+    )
+
+    assert job.get().run_at < later
+
+
+def test_no_manifest_is_written_while_one_of_them_is_denied(api, s3, bucket, target):
+    configure(s3, bucket, configuration(target))
+    deny = statement(target, Effect="Deny", Resource=f"arn:aws:s3:::{target}/*.checksum")
+    set_policy(api, target, statement(target), deny)
+
+    with pytest.raises(NotYet):
+        write_report(bucket)
+
+    assert s3.list_objects_v2(Bucket=target)["KeyCount"] == 0

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from django import forms
+from django.template.defaultfilters import pluralize
 
 from core.errors import AccessDenied
 from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
@@ -85,4 +86,4 @@ def _describe(run: Json) -> str:
         return f"Waiting: {run['last_error']}"
     if run["last_started"] is None:
         return "None yet"
-    return f"{run['last_started'][:10]}, {run['last_rows']:,} rows"
+    return f"{run['last_started'][:10]}, {run['last_rows']:,} row{pluralize(run['last_rows'])}"
