@@ -25,7 +25,6 @@ def decide(report: Report, source: BucketView, target: BucketView, key: str = ""
     """What the target's policy says about a key, by default about the report's folder."""
     # S3's example policies require this ACL. The files belong to the target's owner anyway.
     keys: dict[str, Sequence[str]] = {"s3:x-amz-acl": ("bucket-owner-full-control",)}
-    keys["aws:resourceaccount"] = keys["s3:resourceaccount"] = (target.account_id,)
     if report.encryption:
         keys[_SSE] = (report.encryption,)
     if report.kms_key_id:

@@ -23,7 +23,9 @@ def decide(
     anonymous: dict[str, Sequence[str]] = {
         "aws:principalisawsservice": ("true",),
         "aws:principalservicename": (service,),
+        "aws:resourceaccount": (target.account_id,),
         "aws:securetransport": ("true",),
+        "s3:resourceaccount": (target.account_id,),
         **(request_keys or {}),
     }
     keys = anonymous | {

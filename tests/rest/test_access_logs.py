@@ -118,6 +118,18 @@ def test_a_copy_leaves_records_of_its_source_and_destination(site, s3, versioned
     assert f" REST.COPY.{kind}_GET a - 200 - - 5 - - - - {version} - SigV4 " in text
 
 
+def test_a_deny_can_name_the_targets_account(api, s3, versioned):
+    target = api.new_bucket()
+    allowed = {"Effect": "Allow", "Principal": {"Service": SERVICE}, "Action": "s3:PutObject"}
+    allowed["Resource"] = f"arn:aws:s3:::{target}/*"
+    own = {"StringEquals": {"aws:ResourceAccount": api.tenant.account_id}}
+    statements = [allowed, allowed | {"Effect": "Deny", "Condition": own}]
+    s3.put_bucket_policy(Bucket=target, Policy=json.dumps({"Statement": statements}))
+
+    with refused("AccessDenied", "denies"):
+        enable(s3, versioned, target)
+
+
 def test_a_multi_delete_leaves_a_record_of_each_key(site, s3, versioned, logs):
     version = s3.put_object(Bucket=versioned, Key="a")["VersionId"]
     deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject"}

@@ -13,6 +13,7 @@ from core.config import config
 from core.request_context import RequestContext
 from objstore_django import statements
 from objstore_site.console.application import Console
+from objstore_site.management.commands import flush_journal
 from tests.rest.logins import logged_in
 from tests.support.commands import run_json
 from tests.support.work import perform
@@ -143,3 +144,15 @@ def test_rest_counts_transferred_bytes_and_not_declared_lengths(counted):
     asyncio.run(exchange())
 
     assert counted == [(10, 3, None)]
+
+
+def test_a_clean_stop_journals_the_counts_before_it_flushes(api, monkeypatch):
+    row, journaled = add(api, "2026-03-01", "stopped", requests=5), []
+
+    def flush():
+        journaled.append(DailyTraffic.objects.get(pk=row.pk).journaled_requests)
+
+    monkeypatch.setattr(flush_journal, "flush", flush)
+    flush_journal.Command().handle()
+
+    assert journaled == [5]

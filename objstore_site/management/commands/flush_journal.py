@@ -4,6 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
+from activity import daily
 from core.errors import StoreError
 from objstore_backup import archiver
 from objstore_backup.models import BackupState
@@ -15,6 +16,8 @@ class Command(BaseCommand):
     requires_system_checks: list[str] = []
 
     def handle(self, *args: Any, **options: Any) -> None:
+        while daily.journal_counts() == daily.BATCH:
+            continue
         if why := flush():
             raise CommandError(f"The journal cannot be flushed. {why}")
         self.stdout.write("The journal is up to date.")
