@@ -334,7 +334,7 @@ class Gateway:
             size = call.body.length or 0
             self.write_health.record(error, is_large=size >= self._large_from)
         tenant_id = None if call.caller is None else call.caller.tenant_id
-        bucket = None if call.found is None else call.found.bucket
+        bucket = call.found.bucket if hasattr(call, "found") else None
         self.activity.count(tenant_id, status, duration_s, call.bytes_in, call.bytes_out, bucket)
         if error is not None and status >= 400:
             self.activity.add_failure(describe_failure(call, status, error))
