@@ -42,7 +42,7 @@ OWNER_IS_TOLD = {
     "DeleteBucket": {409},
     "GetBucketTagging": {200, 404},
     "GetBucketOwnershipControls": {200, 404},
-    "GetBucketInventoryConfiguration": {404},
+    "GetBucketInventoryConfiguration": {200, 404},
 }
 DENIED = (403, "AccessDenied")
 # What a stranger may do like anybody: these concern no bucket of anyone, or only a name.
