@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.contrib import admin
 
-from buckets.models import AccountMetadata, Bucket, BucketDocument, TempUrlKey
+from buckets.models import AccessLevel, AccountMetadata, Bucket, BucketDocument, TempUrlKey
 from objstore_django.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
@@ -65,3 +65,10 @@ class TempUrlKeyAdmin(ReadOnlyAdmin):
     list_select_related = ("tenant", "bucket", "access_key")
     search_fields = ("tenant__name", "bucket__name", "=access_key__id")
     ordering = ("-id",)
+
+
+@admin.register(AccessLevel)
+class AccessLevelAdmin(ReadOnlyAdmin):
+    list_display = ("name", "days", "storage_policy", "drive_group", "tier")
+    search_fields = ("name",)
+    ordering = ("name",)

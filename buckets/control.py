@@ -71,6 +71,8 @@ def create(
     """
     check_bucket_name(name)
     storage_policy = _own_policy(storage_policy)
+    if storage_policy:
+        groups.require_open_to(policy(storage_policy).group, tenant_id)
     settings = {
         "region": region,
         "storage_policy": storage_policy or _default_for(tenant_id),
@@ -169,6 +171,8 @@ def set_durability(
     """
     own = _own_policy(storage_policy)
     with locked(bucket_id) as bucket:
+        if own:
+            groups.require_open_to(policy(own).group, bucket.tenant_id)
         wanted = storage_policy and (own or _default_for(bucket.tenant_id))
         settings = {"storage_policy": wanted, "ack": ack}
         changed = {name: value for name, value in settings.items() if value}

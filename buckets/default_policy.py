@@ -68,7 +68,7 @@ def change(text: str, *, actor: str) -> None:
             chosen, source = _best_for(drives, row), Source.AUTOMATIC
         else:
             drives, chosen, source = [], policy(name), Source.OPERATOR
-            groups.existing(chosen.group)
+            groups.require_open_to(groups.existing(chosen.group), None)
         if (count := _writable_count(chosen)) < chosen.copies_fast:
             raise InvalidArgument(
                 f"{chosen.name} needs {counted(chosen.copies_fast, 'drive')} for a write, but only"

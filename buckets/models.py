@@ -228,3 +228,19 @@ class TempUrlKey(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket_id or self.tenant_id} key {self.slot}"
+
+
+class AccessLevel(models.Model):
+    """A level of INTELLIGENT_TIERING that an operator has mapped."""
+
+    name = models.TextField(primary_key=True)
+    days = models.IntegerField(null=True, help_text="Unread days after which objects move here.")
+    storage_policy = models.TextField(blank=True, db_default="")
+    drive_group = models.TextField(blank=True, db_default="")
+    tier = models.TextField(blank=True, db_default="", help_text="A remote storage class.")
+
+    class Meta:
+        db_table = "access_level"
+
+    def __str__(self) -> str:
+        return self.name

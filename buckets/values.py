@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 from uuid import UUID
 
+from buckets.access_levels import FREQUENT, INTELLIGENT_TIERING, MAPPED, Levels, levels_from
 from buckets.configuration.bucket import BucketConfiguration
 from buckets.storage_classes import (
     BUILT_IN,
@@ -17,7 +18,8 @@ from buckets.storage_classes import (
     with_built_in,
 )
 from objstore_django import statements
-from storage_nodes.policy import policy
+from storage_nodes.cluster.groups import RESERVED_FOR_OTHERS
+from storage_nodes.policy import DEFAULT_GROUP, policy
 
 if TYPE_CHECKING:
     from buckets.models import Bucket
@@ -47,6 +49,8 @@ class BucketView:
     has_quota: bool = False  # its own or its tenant's
     rate_limit: int | None = None
     storage_classes: Classes = field(default_factory=lambda: BUILT_IN)
+    access_levels: Levels = field(default_factory=dict)
+    closed_groups: frozenset[str] = frozenset()  # reserved for other tenants
     configuration: BucketConfiguration = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
@@ -59,9 +63,24 @@ class BucketView:
         """A class that has been removed behaves like STANDARD."""
         return self.storage_classes.get(name) or BUILT_IN[STANDARD]
 
-    def policy_for(self, storage_class: str) -> str:
-        """The storage policy of new local data in that class."""
+    def policy_for(self, storage_class: str, level: str | None = None) -> str:
+        """The storage policy of new local data in that class, and in that access level of it."""
         name = self.storage_class(storage_class).storage_policy or self.storage_policy
+        if storage_class == INTELLIGENT_TIERING and (
+            place := self.access_levels.get(level or FREQUENT)
+        ):
+            name = place.storage_policy or name
+            name = policy(name).in_group(place.drive_group).name if place.drive_group else name
+        name = self._pinned(name)
+        if self.is_closed(name):
+            name = self._pinned(self.storage_policy)
+        return policy(name).in_group(DEFAULT_GROUP).name if self.is_closed(name) else name
+
+    def is_closed(self, storage_policy: str) -> bool:
+        """Whether the policy's drive group is reserved for another tenant."""
+        return bool(self.closed_groups) and policy(storage_policy).group in self.closed_groups
+
+    def _pinned(self, name: str) -> str:
         return policy(name).in_group(self.drive_group).name if self.drive_group else name
 
     @classmethod
@@ -69,6 +88,9 @@ class BucketView:
         """The view of a row; queries the classes, and owner and documents unless fetched."""
         owner = bucket.tenant
         quotas = (bucket.quota_bytes, bucket.quota_objects, owner.quota_bytes, owner.quota_objects)
+        [(classes, levels, closed_groups)] = statements.rows(
+            f"SELECT {REGISTERED}, {MAPPED}, {RESERVED_FOR_OTHERS.format('%s')}", owner.id
+        )
         return cls(
             id=bucket.id,
             name=bucket.name,
@@ -89,7 +111,9 @@ class BucketView:
             has_quota=any(quota is not None for quota in quotas),
             rate_limit=bucket.rate_limit,
             suspended=owner.suspended,
-            storage_classes=with_built_in(statements.one(f"SELECT {REGISTERED}")),
+            storage_classes=with_built_in(classes),
+            access_levels=levels_from(levels),
+            closed_groups=frozenset(closed_groups),
         )
 
 

@@ -256,6 +256,13 @@ class Lifecycle:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Tiering:
+    """Tiering by access."""
+    promote_percent: float = setting("5", "Share of a bucket's bytes in the colder levels that reads may bring back to the frequent level in a day.", kind=text.positive_number)
+    promote_bytes: int = setting("1GiB", "Bytes that each bucket may bring back in a day, if that is more than the share.", kind=text.size)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Crypto:
     """Keys outside the database."""
     master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys and the local KMS keys; created on first start.")
@@ -367,6 +374,7 @@ class Config:
     backup: Backups
     events: Events
     lifecycle: Lifecycle
+    tiering: Tiering
     crypto: Crypto
     encryption: Encryption
     kms: Kms

@@ -164,6 +164,18 @@ REENCODE = Family(
     subject="bucket",
     slice_s=3.0,
 )
+ACCESS_SCAN = Family(
+    name="access_scan",
+    does="Queues INTELLIGENT_TIERING versions that have gone unread for a colder level.",
+    every_s=max(1, round(config().lifecycle.day_s)),
+    slice_s=3.0,
+)
+PROMOTE = Family(
+    name="promote",
+    does="Queues INTELLIGENT_TIERING versions that were read for the frequent level.",
+    every_s=min(60, LIFECYCLE.every_s or 1),
+    slice_s=3.0,
+)
 DEFAULT_POLICY = Family(
     name="default_policy",
     does="Fits the default storage policy to the drives, and moves the buckets that follow it.",

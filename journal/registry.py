@@ -85,6 +85,8 @@ TABLES = (
     Table("account_metadata"),
     Table("temp_url_key", secret=("secret",)),
     Table("storage_class", secret=("options",)),
+    Table("access_level"),
+    Table("group_reservation"),
     Table("remote_copy", ignore=("checked",)),
     Table("remote", secret=("secret",)),
     Table("replication_link", ignore=("last_error", "report")),
@@ -105,6 +107,7 @@ TABLES = (
 
 # Every other table, and why a rebuilt store does not need its rows.
 EXEMPT = {
+    "access_summary": "The next scan sums up the levels again.",
     "auth_permission": "Created by migrate; grants are journaled by permission name.",
     "axes_accessattempt": "Failed log-ins expire within minutes.",
     "axes_accessattemptexpiration": "Failed log-ins expire within minutes.",
@@ -130,6 +133,7 @@ EXEMPT = {
     "journal_placement": "The journal job lists the drives again.",
     "journal_state": "A rebuilt database starts a new lineage.",
     "listing_position": "Without a row, a listing falls back on the time in the marker's id.",
+    "object_access": "After a rebuild, every object counts as just read.",
     "quota_bound": "A cache; the next write counts again.",
     "retired_layout": "Garbage collection finds unreferenced shards on the drives.",
     "segment_check": "The next scrub verifies old segments again.",

@@ -11,7 +11,17 @@ from typing import Any
 from django.contrib import admin
 from django.db.models import QuerySet
 
-from objects.models import Extent, Part, RemoteCopy, Transfer, Upload, Usage, Version
+from objects.models import (
+    AccessSummary,
+    Extent,
+    ObjectAccess,
+    Part,
+    RemoteCopy,
+    Transfer,
+    Upload,
+    Usage,
+    Version,
+)
 from objstore_django.admin_base import ReadOnlyAdmin
 from objstore_django.admin_lists import LongList
 
@@ -135,3 +145,18 @@ class TransferAdmin(ReadOnlyAdmin):
     list_display = ("id", "job", "bucket", "key", "size", "done_bytes", "attempts", "error")
     search_fields = ("=bucket", "=key")
     ordering = ("-id",)
+
+
+@admin.register(ObjectAccess)
+class ObjectAccessAdmin(ReadOnlyAdmin):
+    list_display = ("version_id", "last_read", "read_days", "wants_promotion")
+    search_fields = ("=version_id",)
+    ordering = ("-version_id",)
+    show_full_result_count = False
+
+
+@admin.register(AccessSummary)
+class AccessSummaryAdmin(ReadOnlyAdmin):
+    list_display = ("bucket_id", "scanned", "promoted_on", "promoted_bytes")
+    search_fields = ("=bucket_id",)
+    ordering = ("bucket_id",)

@@ -343,3 +343,44 @@ class Transfer(models.Model):
 
     def __str__(self) -> str:
         return f"{self.job} of {self.bucket}/{self.key}"
+
+
+class ObjectAccess(models.Model):
+    """When an INTELLIGENT_TIERING version was last read. Without a row, it counts as just read."""
+
+    version_id = models.UUIDField(primary_key=True)
+    bucket_id = models.UUIDField()
+    last_read = models.DateTimeField(help_text="The start of that day.")
+    read_days = models.IntegerField(default=0, help_text="On how many days it was read.")
+    wants_promotion = models.BooleanField(default=False)
+
+    class Meta:
+        db_table = "object_access"
+        verbose_name_plural = "object accesses"
+        indexes = [
+            models.Index(
+                fields=["bucket_id", "-read_days"],
+                condition=Q(wants_promotion=True),
+                name="object_access_promotion",
+            )
+        ]
+
+    def __str__(self) -> str:
+        return self.version_id.hex
+
+
+class AccessSummary(models.Model):
+    """What the last scan found of a bucket's INTELLIGENT_TIERING versions, and its promotions."""
+
+    bucket_id = models.UUIDField(primary_key=True)
+    totals = models.JSONField(default=dict, help_text="Objects and bytes by level and by age.")
+    scanned = models.DateTimeField(null=True)
+    promoted_on = models.DateTimeField(null=True)
+    promoted_bytes = models.BigIntegerField(default=0, help_text="On that day.")
+
+    class Meta:
+        db_table = "access_summary"
+        verbose_name_plural = "access summaries"
+
+    def __str__(self) -> str:
+        return str(self.bucket_id)

@@ -28,6 +28,7 @@ from objects.metadata.found import Found, Question
 from objects.metadata.identities import buckets, callers
 from objects.metadata.lookup import Lookups
 from objects.rate_limits.limiter import RateLimiter
+from objects.read_tracker import ReadTracker
 from objects.recent import Recent
 from objects.segments import Segments
 from objstore_select.pool import WorkerPool
@@ -49,7 +50,7 @@ class Store:
 
     __slots__ = (
         "_asking", "_control", "_threads", "access_logs", "commits", "config", "intake",
-        "keyring", "lanes", "limiter", "lookups", "recent", "segments", "select_workers",
+        "keyring", "lanes", "limiter", "lookups", "reads", "recent", "segments", "select_workers",
     )  # fmt: skip
 
     def __init__(self, config: Config, lanes: Lanes, segments: Segments) -> None:
@@ -72,6 +73,7 @@ class Store:
         self.access_logs = LogBuffer(config.bucket_logs.interval_s)
         self.keyring = Keyring(lanes, config.kms.timeout_s)
         self.limiter = RateLimiter(config)
+        self.reads = ReadTracker(lanes)
         self.recent = Recent(config.caches.bodies)
         self.select_workers = WorkerPool(config.select)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
@@ -99,6 +101,7 @@ class Store:
         """Answer what was begun, hand over what is open."""
         await self.select_workers.close()
         await self.access_logs.flush()
+        await self.reads.close()
         await self.commits.drain()
         await self.lookups.drain()
         await self.limiter.close()

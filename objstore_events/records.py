@@ -6,6 +6,7 @@ from datetime import UTC
 from typing import Any
 from urllib.parse import quote_plus
 
+from buckets.access_levels import ARCHIVE_TIERS
 from core.config import config
 from core.request_context import RequestContext
 from journal.changes import ObjectChange
@@ -15,6 +16,7 @@ KINDS = ("put", "complete", "marker", "delete", "amend", "move")
 _CREATED_BY = {"CopyObject": "Copy", "PostObject": "Post", "UpdateObject": "Copy"}
 _MOVES = {
     "transition": "s3:LifecycleTransition",
+    "archived": "s3:IntelligentTiering",
     "restore_requested": "s3:ObjectRestore:Post",
     "restored": "s3:ObjectRestore:Completed",
     "restore_expired": "s3:ObjectRestore:Delete",
@@ -54,6 +56,10 @@ def record(
     if change.version_id and not body.get("is_null"):
         subject["versionId"] = change.version_id.hex
     time = change.at.astimezone(UTC).isoformat(timespec="milliseconds")
+    details = {}
+    if body.get("event") == "archived":
+        access_tier = ARCHIVE_TIERS[body["set"]["tiering"]["level"]]
+        details["intelligentTieringEventData"] = {"destinationAccessTier": access_tier}
     return {
         "eventVersion": "2.1",
         "eventSource": "aws:s3",
@@ -73,4 +79,5 @@ def record(
             },
             "object": subject,
         },
+        **details,
     }

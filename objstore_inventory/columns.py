@@ -10,11 +10,13 @@ from datetime import UTC, datetime, time
 from typing import Any, Literal, NamedTuple
 from uuid import UUID
 
+from buckets.access_levels import ARCHIVE_INSTANT, FREQUENT, INTELLIGENT_TIERING, MIN_SIZE_BYTES
 from buckets.configuration.access import ENFORCED
 from buckets.configuration.acl import GROUPS, PRIVATE, Acl
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.values import BucketView
+from objects.values import read_days
 from objects.values.envelope import SSE_C
 from objects.values.swift_headers import StaticSummary
 from objstore_inventory.configuration import ALL, OPTIONAL_FIELDS, Report
@@ -47,6 +49,8 @@ class Entry(NamedTuple):
     owner: str | None
     tags: Mapping[str, str]
     headers: Mapping[str, str]
+    level: str | None
+    last_read: datetime | None
 
 
 class Column(NamedTuple):
@@ -105,7 +109,19 @@ def _encryption(entry: Entry, name: str) -> Any:
 
 
 def _access_tier(entry: Entry, _: BucketView) -> str | None:
-    return "FREQUENT" if entry.storage_class == "INTELLIGENT_TIERING" else None
+    if entry.storage_class != INTELLIGENT_TIERING:
+        return None
+    return (
+        "ARCHIVE_INSTANT_ACCESS"
+        if entry.level == ARCHIVE_INSTANT
+        else (entry.level or FREQUENT).upper()
+    )
+
+
+def _reference_date(entry: Entry, bucket: BucketView) -> datetime | None:
+    """The day from which the unread days count. None for an object that is not tracked."""
+    is_tracked = entry.storage_class == INTELLIGENT_TIERING and entry.size >= MIN_SIZE_BYTES
+    return (entry.last_read or read_days.today()) if is_tracked and bucket.access_levels else None
 
 
 _COLUMNS = {
@@ -136,5 +152,6 @@ _COLUMNS = {
         Column("ObjectAccessControlList", "text", _acl),
         Column("ObjectOwner", "text", _owner, True),
         Column("LifecycleExpirationDate", "time", _expiration),
+        Column("IntelligentTieringReferenceDate", "time", _reference_date),
     )
 }

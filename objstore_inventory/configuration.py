@@ -22,6 +22,7 @@ OPTIONAL_FIELDS = (
     "EncryptionStatus", "ObjectLockRetainUntilDate", "ObjectLockMode", "ObjectLockLegalHoldStatus",
     "IntelligentTieringAccessTier", "BucketKeyStatus", "ChecksumAlgorithm",
     "ObjectAccessControlList", "ObjectOwner", "LifecycleExpirationDate",
+    "IntelligentTieringReferenceDate",
 )  # fmt: skip
 MAX_REPORTS = 1000
 # Leaves room in a key for the bucket's name, the id and the file's name.

@@ -18,7 +18,9 @@ _FIRST_RANK = -(2**63)
 _PAGE = """
 SELECT key, rank, id, is_null, is_latest, is_marker, size, last_modified, etag, storage_class,
        parts IS NOT NULL, replication, encryption, lock_until, lock_mode, lock_hold, checksums, acl,
-       (SELECT canonical_id FROM tenant WHERE tenant.id = owner_id), tags, headers
+       (SELECT canonical_id FROM tenant WHERE tenant.id = owner_id), tags, headers,
+       tiering ->> 'level', CASE WHEN storage_class = 'INTELLIGENT_TIERING' THEN (
+           SELECT last_read FROM object_access WHERE version_id = version.id) END
   FROM version
  WHERE bucket_id = %(bucket)s AND key < coalesce(%(upper)s, end_of_keys()) AND {} LIMIT %(most)s
 """

@@ -88,7 +88,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   were completed; GetObjectAttributes shows the numbers they were uploaded with.
 - A checksum on CompleteMultipartUpload that the upload did not announce is verified if the parts
   have checksums of its algorithm (by default CRC64NVME). Otherwise it is ignored and not stored.
-- Only objects on a [remote tier](tiers.md) need RestoreObject. Transitions have no minimum size.
+- Only objects on a [remote tier](tiers.md) or in an [archive level](intelligent-tiering.md)
+  need RestoreObject. Transitions have no minimum size.
 - Metadata and other stored header values come back byte for byte as they were sent.
 - Malformed HTTP is `400 BadRequest`, and headers over 64 KiB or 200 fields are
   `400 RequestHeaderSectionTooLarge`; both close the connection. HTTP/1.1 without Host, or any

@@ -15,9 +15,17 @@ from core.errors import InvalidArgument, InvalidRequest
 from core.wording import counted
 from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from objstore_django.admin_lists import KnownValues, LongList
-from storage_nodes.cluster import draining
+from storage_nodes.cluster import draining, groups
 from storage_nodes.maintenance import checks
-from storage_nodes.models import MOST_WEIGHT, ClusterSetting, DefaultPolicy, Drive, Node, Zone
+from storage_nodes.models import (
+    MOST_WEIGHT,
+    ClusterSetting,
+    DefaultPolicy,
+    Drive,
+    GroupReservation,
+    Node,
+    Zone,
+)
 from storage_nodes.policy import OFFERED, group_name
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
 
@@ -72,7 +80,9 @@ class _DriveForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is 
 
     def clean_group(self) -> str:
         try:
-            return group_name(self.cleaned_data["group"] or self.instance.group)
+            name = group_name(self.cleaned_data["group"] or self.instance.group)
+            groups.require_may_join(name, self.instance)
+            return name
         except InvalidArgument as error:
             raise forms.ValidationError(error.message) from None
 
@@ -186,3 +196,11 @@ class ClusterSettingAdmin(ReadOnlyAdmin):
     """`objstore cluster settings` changes them."""
 
     list_display = search_fields = ("key", "value", "host")
+
+
+@admin.register(GroupReservation)
+class GroupReservationAdmin(ReadOnlyAdmin):
+    list_display = ("group", "tenant")
+    list_select_related = ("tenant",)
+    search_fields = ("group", "tenant__name")
+    ordering = ("group",)

@@ -15,6 +15,7 @@ __all__ = [
     "ClusterSetting",
     "DefaultPolicy",
     "Drive",
+    "GroupReservation",
     "Node",
     "RetiredLayout",
     "Segment",
@@ -171,3 +172,19 @@ class ClusterSetting(models.Model):
 
     def __str__(self) -> str:
         return self.key
+
+
+class GroupReservation(models.Model):
+    """A drive group that holds the data of only one tenant."""
+
+    group = models.TextField(primary_key=True, db_column="group_name")
+    # Without a constraint, because hosts of an earlier release delete tenants too.
+    tenant = models.ForeignKey(
+        "tenants.Tenant", on_delete=models.CASCADE, db_constraint=False, related_name="+"
+    )
+
+    class Meta:
+        db_table = "group_reservation"
+
+    def __str__(self) -> str:
+        return self.group

@@ -24,6 +24,7 @@ EVENTS = (
     "s3:LifecycleExpiration:Delete",
     "s3:LifecycleExpiration:DeleteMarkerCreated",
     "s3:LifecycleTransition",
+    "s3:IntelligentTiering",
     "s3:ObjectRestore:Post",
     "s3:ObjectRestore:Completed",
     "s3:ObjectRestore:Delete",

@@ -69,6 +69,10 @@ def require_readable(found: Found) -> VersionView:
     version = found.version
     assert version is not None
     state, name = version.tiering, version.storage_class
+    if state.level is not None and (access_tier := state.archive_status):
+        raise InvalidObjectState(
+            "The object is archived; restore it first.", storage_class=name, access_tier=access_tier
+        )
     if (state.copy or state.target == name) and state.restored_until is None:
         assert found.bucket is not None
         tier = found.bucket.storage_class(name)

@@ -24,6 +24,7 @@ import psycopg
 
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import PENDING, ReplicationConfiguration
+from buckets.values import BucketView
 from core import clock, failpoints, request_context
 from core.db.coalesce import Coalescer
 from core.db.pools import COMMIT, MISC, WAITING, Lanes
@@ -106,6 +107,8 @@ class Row:
         holds."""
         self.decision = found.decision
         body = self.body
+        if found.bucket is not None and found.bucket.closed_groups:
+            self._refuse_closed_group(found.bucket)
         if body.get("replication") == PENDING:
             del body["replication"]
         rules = found.bucket.configuration.get(ReplicationConfiguration) if found.bucket else None
@@ -116,6 +119,14 @@ class Row:
                 body["replication"] = PENDING
         if found.bucket is not None and found.bucket.object_lock and not self._has_own_retention:
             self._retain(found.bucket.configuration.get(DefaultRetention))
+
+    def _refuse_closed_group(self, bucket: BucketView) -> None:
+        """A drive group may be reserved for another tenant while a body is being written to it."""
+        name = self.body.get("storage_policy")
+        if self.kind == "move" and (self.body.get("extents") or "transfer" in self.body):
+            name = self.body["set"]["storage_policy"]
+        if name and bucket.is_closed(name):
+            raise SlowDown("The bucket's drive group has changed. Send the request again.")
 
     def _retain(self, default: DefaultRetention | None) -> None:
         """Give a new version the bucket's default retention. Delete markers are never locked."""

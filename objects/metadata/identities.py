@@ -11,10 +11,12 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any, Generic, TypeVar
 
+from buckets.access_levels import MAPPED, levels_from
 from buckets.storage_classes import REGISTERED, with_built_in
 from buckets.values import BucketView
 from core.db.pools import MISC, Lanes
 from core.observability import metrics
+from storage_nodes.cluster.groups import RESERVED_FOR_OTHERS
 from tenants.callers import CALLER, caller_from_row
 from tenants.keyring import Keyring
 from tenants.principal import Caller
@@ -27,7 +29,7 @@ SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canoni
        b.legacy_acls, o.drive_group, {REGISTERED},
        (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id),
        coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL,
-       b.rate_limit, o.suspended
+       b.rate_limit, o.suspended, {MAPPED}, {RESERVED_FOR_OTHERS.format("b.tenant_id")}
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
 """
@@ -128,7 +130,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
         (
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
             storage_policy, ack, object_lock, created, legacy_acls, drive_group, classes, documents,
-            has_quota, rate_limit, suspended,
+            has_quota, rate_limit, suspended, levels, closed_groups,
         ) = row[2:]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
@@ -150,6 +152,8 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             rate_limit=rate_limit,
             suspended=suspended,
             storage_classes=with_built_in(classes),
+            access_levels=levels_from(levels),
+            closed_groups=frozenset(closed_groups),
             revision=row[0],
         )
 

@@ -17,6 +17,7 @@ from buckets.configuration.acl import Acl
 from buckets.configuration.cors import CorsConfiguration
 from buckets.configuration.document import Document
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.intelligent_tiering import ArchiveRules
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.tags import BucketTags
@@ -39,6 +40,10 @@ from tenants.principal import Caller
 # The operations that set and remove a document. Other documents have services of their own.
 _OPERATIONS: dict[type[Document], tuple[str, str]] = {
     Acl: ("PutBucketAcl", "PutBucketAcl"),
+    ArchiveRules: (
+        "PutBucketIntelligentTieringConfiguration",
+        "DeleteBucketIntelligentTieringConfiguration",
+    ),
     BucketEncryption: ("PutBucketEncryption", "DeleteBucketEncryption"),
     BucketPolicy: ("PutBucketPolicy", "DeleteBucketPolicy"),
     BucketTags: ("PutBucketTagging", "DeleteBucketTagging"),

@@ -155,6 +155,9 @@ async def _read_source(
         modified = version.last_modified
         judge_source(options.source_conditions, etag=version.etag, last_modified=modified)
         size = version.size
+        assert found.bucket is not None
+        assert found.version is not None
+        await store.reads.record(found.bucket, found.version)
         return found, version, large
     except StoreError as refused:
         error = refused

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 from typing import Any, NamedTuple
 
+from buckets.access_levels import ARCHIVE_TIERS, FREQUENT
 from buckets.storage_classes import STANDARD
 from core import clock
 from core.config import config
@@ -22,6 +23,12 @@ class Tiering(NamedTuple):
     restore_days: int | None = None
     # Unix time from which the restored local copy may be dropped.
     restored_until: int | None = None
+    # The access level of an INTELLIGENT_TIERING version, unless it is the frequent one.
+    level: str | None = None
+    # With this, the version keeps its class, and `target` only says where the level is.
+    next_level: str | None = None
+    # The remote tier that holds the copy, where that is not the version's class.
+    tier: str | None = None
 
     def to_json(self) -> dict[str, Any] | None:
         return {name: value for name, value in self._asdict().items() if value} or None
@@ -33,7 +40,14 @@ class Tiering(NamedTuple):
 
     @property
     def is_restoring(self) -> bool:
+        if self.level in ARCHIVE_TIERS and self.next_level == FREQUENT:
+            return True
         return self.restore_days is not None or self.target == STANDARD
+
+    @property
+    def archive_status(self) -> str | None:
+        """The value of `x-amz-archive-status`."""
+        return ARCHIVE_TIERS.get(self.level or FREQUENT)
 
     @property
     def restore_header(self) -> str | None:

@@ -93,7 +93,10 @@ class ObjectView(VersionedView):
         if "at" in query:
             version_id = call(history.version_id_at, self.requester, bucket, key, query["at"])
         customer_key = sse.customer_key(self.client(sent))
-        readable = call(read.find, self.requester, bucket, key, version_id, customer_key)
+        is_get = request.method != "HEAD"
+        readable = call(
+            read.find, self.requester, bucket, key, version_id, customer_key, is_access=is_get
+        )
         version = readable.version
         etag, modified = version.etag, version.last_modified
         repeated = tuple(cache_headers(version).items())

@@ -20,6 +20,8 @@ _BINARY = "application/octet-stream"
 async def page(call: Call, store: Store, readable: Readable) -> Reply:
     version = _version(readable)
     headers = _content_headers(readable, version)
+    if call.method != "HEAD":
+        await readable.count_read(store)
     is_html = headers["content-type"].lower().startswith("text/html")
     if "cache-control" in version.headers or "expires" not in version.headers:
         default = "no-cache" if is_html else f"max-age={store.config.websites.max_age_s:.0f}"
@@ -46,6 +48,8 @@ async def error_page(call: Call, store: Store, readable: Readable, status: int) 
     """It has no validators, so that caches do not take it for the page that was asked for."""
     version = _version(readable)
     headers = _content_headers(readable, version) | {"cache-control": "no-cache"}
+    if call.method != "HEAD":
+        await readable.count_read(store)
     is_gzip = compression.negotiate(call, version, headers)
     return await _reply(call, store, readable, status, headers, None, is_gzip)
 

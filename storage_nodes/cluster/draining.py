@@ -36,6 +36,7 @@ SELECT storage_policy, max(cardinality(array_remove(drives, 0))) FROM segment
 _IS_CHOSEN = """
 SELECT EXISTS (SELECT FROM bucket WHERE storage_policy = %(name)s AND follows_default IS NOT TRUE)
     OR EXISTS (SELECT FROM storage_class WHERE storage_policy = %(name)s)
+    OR EXISTS (SELECT FROM access_level WHERE storage_policy = %(name)s)
 """
 
 

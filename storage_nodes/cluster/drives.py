@@ -7,7 +7,7 @@ from django.db import transaction
 from core.config import config
 from core.errors import InvalidArgument, InvalidRequest, OperationAborted
 from core.wording import counted
-from storage_nodes.cluster import draining, redundancy
+from storage_nodes.cluster import draining, groups, redundancy
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node.keyfile import load
 from storage_nodes.policy import group_name
@@ -28,6 +28,7 @@ def set_group(drive: Drive, group: str, *, actor: str) -> None:
     """Put the drive into another group. Rebalancing moves its data back to the old one."""
     group = group_name(group)
     with transaction.atomic():
+        groups.require_may_join(group, drive)
         Drive.objects.filter(pk=drive.pk).update(group=group)
         audit.record(actor, "drive.group", str(drive.pk), group=group, was=drive.group)
 

@@ -327,6 +327,10 @@ REST_SETTINGS = {
     "acl": ("BucketAcl", None),
     "cors": ("BucketCORS", {"rules": [{"allowed_origins": ["*"], "allowed_methods": ["GET"]}]}),
     "encryption": ("EncryptionConfiguration", {"algorithm": "AES256"}),
+    "intelligent-tiering": (
+        "IntelligentTieringConfiguration",
+        {"rules": [{"id": "a", "archive_days": 90}]},
+    ),
     "inventory": ("InventoryConfiguration", None),
     "lifecycle": ("LifecycleConfiguration", {"rules": [{"expiration_days": 9}]}),
     "notifications": ("BucketNotification", {"rules": []}),

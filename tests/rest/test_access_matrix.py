@@ -27,7 +27,7 @@ OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "
 # Optional fields that are sent too, because they select the target or complete the request.
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
 # Starting a batch job needs only the right to list; the job authorizes each key.
-READING_POSTS = {"explain", "presign", "batch", "select"}
+READING_POSTS = {"explain", "presign", "batch", "select", "rules_preview"}
 STATE = "SELECT (SELECT count(*) FROM change), (SELECT count(*) FROM audit), count(*) FROM job"
 
 CALLERS = {

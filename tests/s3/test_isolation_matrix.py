@@ -42,6 +42,7 @@ OWNER_IS_TOLD = {
     "DeleteBucket": {409},
     "GetBucketTagging": {200, 404},
     "GetBucketOwnershipControls": {200, 404},
+    "GetBucketIntelligentTieringConfiguration": {200, 404},
     "GetBucketInventoryConfiguration": {200, 404},
 }
 DENIED = (403, "AccessDenied")

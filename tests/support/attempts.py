@@ -180,6 +180,9 @@ BODIES = {
     "<Destination><S3BucketDestination><Bucket>arn:aws:s3:::{bucket}</Bucket><Format>CSV</Format>"
     "</S3BucketDestination></Destination><IncludedObjectVersions>All</IncludedObjectVersions>"
     "<Schedule><Frequency>Daily</Frequency></Schedule></InventoryConfiguration>",
+    "PutBucketIntelligentTieringConfiguration": "<IntelligentTieringConfiguration><Id>a</Id>"
+    "<Status>Disabled</Status><Tiering><Days>90</Days><AccessTier>ARCHIVE_ACCESS</AccessTier>"
+    "</Tiering></IntelligentTieringConfiguration>",
     "PutBucketWebsite": "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix>"
     "</IndexDocument></WebsiteConfiguration>",
     "PutObjectLegalHold": "<LegalHold><Status>OFF</Status></LegalHold>",

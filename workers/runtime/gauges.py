@@ -13,6 +13,7 @@ from jobs.catalogue import FAMILIES
 from jobs.models import STATES, FeedCursor
 from objects.services.reports import availability
 from objects.services.tiers import report as tier_report
+from objects.services.tiers.access import report as access_report
 from objstore_backup import status as backup_status
 from objstore_django import statements
 from objstore_events import delivery
@@ -86,6 +87,7 @@ def measure() -> None:
     metrics.jobs_waiting.values = {
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
+    access_report.measure()
     availability.measure()
     backup_status.measure()
     delivery.measure()

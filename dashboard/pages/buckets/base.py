@@ -29,6 +29,7 @@ TABS = {
     "policy": "Policy",
     "cors": "CORS",
     "lifecycle": "Lifecycle",
+    "tiering": "Tiering",
     "replication": "Replication",
     "notifications": "Notifications",
     "website": "Website",

@@ -33,6 +33,7 @@ _METADATA = "x-amz-meta-"
 _PROPERTIES = {
     "content-type": "Type",
     "x-amz-storage-class": "Storage class",
+    "x-amz-archive-status": "Archive tier",
     "etag": "ETag",
     "x-amz-version-id": "Version",
     "content-encoding": "Encoding",
@@ -126,6 +127,7 @@ class ObjectView(BucketPage):
                 for name, value in headers.items()
                 if name.startswith(_METADATA)
             ],
+            "archive_tier": headers.get("x-amz-archive-status"),
             "restoring": '"true"' in restore,
             "restored_until": restore.partition("expiry-date=")[2].strip('"'),
             "preview": self._preview(media_type(self.key, headers["content-type"]), size),

@@ -120,6 +120,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         history.require_restorable(target.bucket)
         if version.is_latest:
             return Plan(target)
+    await store.reads.record(source.bucket, version)
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete

@@ -108,6 +108,8 @@ class LargeObject:
         who, (_, key) = self._finder.who, segment.place
         recording.add_step(store, who, found, "REST.GET.SEGMENT", key, object_size=segment.size)
         version = reading.require_readable(found)
+        assert found.bucket is not None
+        await store.reads.record(found.bucket, version)
         if swift_headers.STATIC not in version.headers:
             async with aclosing(_stored(store, version, part)) as pieces:
                 async for piece in pieces:

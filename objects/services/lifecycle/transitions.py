@@ -21,8 +21,11 @@ def move_bodies(bucket: BucketView, target: str, due: Sequence[Due]) -> list[dic
         row = rows[one.id]
         state = Tiering(**row.tiering or {})
         before = Placement(row.storage_class, row.storage_policy, state)
+        if state.next_level is not None:
+            state = state._replace(target=None, next_level=None)
         if state.copy is None and policy == row.storage_policy:
-            body = change(before, before._replace(storage_class=target), "transition")
+            after = Placement(target, row.storage_policy, state._replace(level=None))
+            body = change(before, after, "transition")
         else:
             body = change(before, before._replace(tiering=state._replace(target=target)), None)
         bodies.append(body | {"version_id": one.id})

@@ -10,8 +10,9 @@ from django.db import transaction
 from django.db.models import F, Max
 
 from buckets import control as buckets
+from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.configuration.lifecycle import LifecycleConfiguration
-from buckets.models import BucketDocument, StorageClass
+from buckets.models import AccessLevel, BucketDocument, StorageClass
 from buckets.storage_classes import BUILT_IN, CLASS_NAME, STANDARD
 from core.errors import (
     DeleteConflict,
@@ -48,6 +49,12 @@ _LABELS_IN_USE = f"""
         OR EXISTS (SELECT FROM version WHERE {MOVING} AND tiering ->> 'target' = %(name)s)
         OR EXISTS (SELECT FROM upload WHERE state = 'open' AND storage_class = %(name)s)
 """
+_LEVELS_IN_USE = f"""
+    SELECT EXISTS (SELECT FROM access_level) OR EXISTS (SELECT FROM bucket b, LATERAL (
+               SELECT FROM version WHERE bucket_id = b.id AND {STATE} IN ('c', 'n') AND {BY_AGE}
+                  AND storage_class = '{INTELLIGENT_TIERING}'
+                  AND tiering ?| ARRAY['level', 'next_level'] LIMIT 1) v)
+"""
 
 
 def listing() -> list[StorageClass]:
@@ -76,6 +83,8 @@ def add(
         raise InvalidArgument("Give either a storage policy or a backend.")
     if coldness is not None and not 1 <= coldness <= MAX_COLDNESS:
         raise InvalidArgument(f"The coldness must be between 1 and {MAX_COLDNESS}.")
+    if name == INTELLIGENT_TIERING and backend and statements.one(_LEVELS_IN_USE):
+        raise InvalidArgument(f"{name} has access levels in use, so it cannot be a remote tier.")
     _check_vacant(name)
     row = StorageClass(name=name, backend=backend.strip(), host_key="")
     row.coldness = coldness or _default_coldness(row)
@@ -149,6 +158,8 @@ def update(
 def remove(name: str, *, actor: str) -> None:
     """Remove an unused class. A built-in one becomes a plain label again."""
     row = _registered(name)
+    if level := AccessLevel.objects.filter(tier=row.name).first():
+        raise DeleteConflict(f"The access level {level.name} is mapped to {row.name}.")
     if RemoteCopy.objects.filter(tier=row).exists():
         raise DeleteConflict(
             f"{row.name} still holds remote copies. Those of deleted or moved objects stay for the"
@@ -170,6 +181,7 @@ def remove(name: str, *, actor: str) -> None:
 def pin(tenant: Tenant, group: str | None, *, actor: str) -> None:
     """Write the tenant's new data to one drive group, whatever its policies say. None unpins."""
     tenant.drive_group = "" if group is None else groups.existing(group)
+    groups.require_open_to(tenant.drive_group, tenant.id)
     tenant.save(update_fields=["drive_group"])
     audit.record(
         actor, "tenant.pin", tenant.name, tenant_id=tenant.id, drive_group=tenant.drive_group
@@ -232,10 +244,14 @@ def _as_refusal(hint: str) -> Iterator[None]:
         raise InvalidArgument(hint + error.message) from error
 
 
-def _publish(actor: str, verb: str, row: StorageClass, **detail: Any) -> None:
-    """Gateways cache the classes with each bucket until its tenant's revision changes."""
+def invalidate_buckets() -> None:
+    """Gateways cache classes, levels and reservations with a bucket until its tenant changes."""
     statements.changed("LOCK TABLE tenant IN SHARE ROW EXCLUSIVE MODE")
     Tenant.objects.update(revision=F("revision"))
+
+
+def _publish(actor: str, verb: str, row: StorageClass, **detail: Any) -> None:
+    invalidate_buckets()
     audit.record(actor, f"storage_class.{verb}", row.name, **detail)
 
 

@@ -11,6 +11,7 @@ from contextlib import aclosing
 from enum import IntEnum
 from typing import Any
 
+from buckets.access_levels import ARCHIVE_TIERS, FREQUENT, INTELLIGENT_TIERING, is_colder
 from buckets.models import StorageClass
 from buckets.storage_classes import STANDARD
 from buckets.values import BucketView
@@ -24,7 +25,7 @@ from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.models import RemoteCopy, Transfer
 from objects.store import Store
-from objects.tiers import copies, remote, transfers
+from objects.tiers import copies, last_read, remote, transfers
 from objects.tiers.registered import checked_tier
 from objects.tiers.stream import StoredRange
 from objects.values.draft import Draft
@@ -51,6 +52,15 @@ async def transition(store: Store, found: Found) -> Result:
     state = version.tiering
     if state.target is None:
         return Result.UNCHANGED
+    if state.next_level is not None:
+        return await _change_level(store, found, state.next_level)
+    if state.tier == state.target:
+        # It leaves INTELLIGENT_TIERING for the tier that it is on already.
+        relabelled = Placement(
+            state.target, version.storage_policy, Tiering(state.target, state.copy)
+        )
+        is_moved = await commit(store, found, relabelled, "transition")
+        return Result.UNFINISHED if is_moved else Result.UNCHANGED
     if not bucket.storage_class(state.target).is_remote:
         placement = Placement(state.target, bucket.policy_for(state.target))
         event = "restored" if state.target == STANDARD else "transition"
@@ -58,13 +68,69 @@ async def transition(store: Store, found: Found) -> Result:
     stays = state.target == version.storage_class and state.copy is not None
     after = state._replace(target=None) if stays else state
     if not is_on_drives(version) and await store.control(_needs_local_copy, version, state.target):
-        policy = bucket.policy_for(version.storage_class)
+        policy = bucket.policy_for(version.storage_class, state.level)
         placement = Placement(version.storage_class, policy, after)
         result = await _store_locally(store, TRANSITION, found, placement, None)
         return result if stays or result != Result.MOVED else Result.UNFINISHED
     if stays and not (is_on_drives(version) and (await _copy_of(store, version)).problem):
         return await commit(store, found, placement_of(version)._replace(tiering=after), None)
-    return await _store_remotely(store, found, state.target)
+    moved = state._replace(target=None, level=None, tier=None)
+    placement = Placement(state.target, version.storage_policy, moved)
+    is_new_class = state.target != version.storage_class
+    return await _store_remotely(
+        store, found, state.target, placement, "transition" if is_new_class else None
+    )
+
+
+def target_of(bucket: BucketView, level: str) -> str:
+    """What a move to an access level is queued for: its remote tier, or else the class itself."""
+    place = bucket.access_levels.get(level)
+    return (place and place.tier) or INTELLIGENT_TIERING
+
+
+async def _change_level(store: Store, found: Found, level: str) -> Result:
+    """Move an INTELLIGENT_TIERING version to a level, or to where its own level is now."""
+    bucket, version = subject(found)
+    state, present = version.tiering, version.tiering.level or FREQUENT
+    assert state.target is not None
+    if not await _is_still_wanted(store, found, level):
+        unqueued = state._replace(target=None, next_level=None)
+        return await commit(store, found, placement_of(version)._replace(tiering=unqueued), None)
+    event = "archived" if level in ARCHIVE_TIERS and level != present else None
+    policy = bucket.policy_for(INTELLIGENT_TIERING, level)
+    if state.target == INTELLIGENT_TIERING:
+        after = Tiering(level=None if level == FREQUENT else level)
+        placement = Placement(INTELLIGENT_TIERING, policy, after)
+        event = "restored" if state.is_restoring else event
+        return await _store_locally(store, TRANSITION, found, placement, event)
+    is_kept_well = is_on_drives(version) and version.storage_policy == policy
+    if not is_kept_well and await store.control(_needs_local_copy, version, state.target):
+        kept = Placement(INTELLIGENT_TIERING, policy, state)
+        result = await _store_locally(store, TRANSITION, found, kept, None)
+        return Result.UNFINISHED if result == Result.MOVED else result
+    after = Tiering(copy=state.copy, level=level, tier=state.target)
+    placement = Placement(INTELLIGENT_TIERING, version.storage_policy, after)
+    is_there = state.tier == state.target
+    if is_there and not (is_on_drives(version) and (await _copy_of(store, version)).problem):
+        return await commit(store, found, placement, event)
+    return await _store_remotely(store, found, state.target, placement, event)
+
+
+async def _is_still_wanted(store: Store, found: Found, level: str) -> bool:
+    """A queued move may have waited long. A read or a changed setting since then cancels it."""
+    bucket, version = subject(found)
+    state, key = version.tiering, found.question.key
+    assert key is not None
+    if level == FREQUENT or (level == state.level and state.target == state.tier):
+        return True
+    if level not in bucket.access_levels or state.target != target_of(bucket, level):
+        return False
+    if level == state.level:
+        return True
+    idle_days = await store.control(last_read.idle_days, version.id)
+    due = last_read.level_due(bucket, key, version.tags, idle_days)
+    # Not merely `due` or colder: a bucket may have withdrawn one of the two archive levels.
+    return due == level or (level not in ARCHIVE_TIERS and is_colder(due, level))
 
 
 async def update_restore(store: Store, found: Found) -> Result:
@@ -90,7 +156,7 @@ async def reencode(store: Store, found: Found) -> Result:
     It never reads from a tier, and needs no key.
     """
     bucket, version = subject(found)
-    policy = bucket.policy_for(version.storage_class)
+    policy = bucket.policy_for(version.storage_class, version.tiering.level)
     if policy == version.storage_policy or not is_on_drives(version):
         return Result.UNCHANGED
     placement = Placement(version.storage_class, policy, version.tiering)
@@ -133,14 +199,14 @@ def change(before: Placement, after: Placement, event: str | None) -> dict[str, 
     return {"expected": before.to_json(), "set": after.to_json(), "event": event}
 
 
-async def _store_remotely(store: Store, found: Found, tier_name: str) -> Result:
-    _, version = subject(found)
+async def _store_remotely(
+    store: Store, found: Found, tier_name: str, placement: Placement, event: str | None
+) -> Result:
     copy = await copies.write_step(store, found, tier_name)
     if copy is None:
         return Result.UNFINISHED
-    state = version.tiering._replace(target=None, copy=str(copy.id))
-    placement = Placement(tier_name, version.storage_policy, state)
-    event = "transition" if tier_name != version.storage_class else None
+    state = placement.tiering._replace(copy=str(copy.id))
+    placement = placement._replace(tiering=state)
     try:
         return await commit(store, found, placement, event, drops_local=not state.is_local)
     finally:

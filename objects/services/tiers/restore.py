@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from buckets.access_levels import FREQUENT
 from buckets.storage_classes import STANDARD
 from core.errors import (
     InvalidArgument,
@@ -15,7 +16,9 @@ from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.services.tiers import moves
+from objects.services.tiers.access import queueing
 from objects.store import Store
+from objects.tiers import last_read
 from objects.values.tier_state import Placement
 
 MAX_DAYS = 36_500
@@ -27,7 +30,10 @@ _ATTEMPTS = 5
 async def request(
     store: Store, who: Requester, bucket: str, key: str, version_id: str | None, days: int | None
 ) -> tuple[Existing, bool]:
-    """Restore for `days`, or permanently to STANDARD. False if only the expiry date changed."""
+    """Restore for `days`, or permanently to STANDARD. False if only the expiry date changed.
+
+    A version in an archive level of INTELLIGENT_TIERING returns to the frequent level instead.
+    """
     parameters = Parameters(version_id=version_id)
     selected = await authorize_existing(store, who, "RestoreObject", bucket, key, parameters)
     return selected, await _restore(store, selected.found, days)
@@ -39,12 +45,20 @@ async def _restore(store: Store, found: Found, days: int | None) -> bool:
     for _ in range(_ATTEMPTS):
         bucket, version = moves.subject(found)
         state, name = version.tiering, version.storage_class
-        if name not in _ARCHIVE_CLASSES and not bucket.storage_class(name).is_remote:
+        is_in_archive_class = name in _ARCHIVE_CLASSES or bucket.storage_class(name).is_remote
+        if not is_in_archive_class and state.archive_status is None:
             raise InvalidObjectState("The object is not archived.", storage_class=name)
         if state.is_restoring:
             raise RestoreAlreadyInProgress()
         is_new = days is None or state.restored_until is None
-        if days is None:
+        if state.archive_status is not None:
+            if days is not None:
+                raise InvalidArgument(
+                    f"Leave out the days: an {name} object returns to the frequent tier for good."
+                )
+            await store.control(last_read.touch, bucket.id, version.id)
+            state, event = queueing.queued_for(bucket, state, FREQUENT), "restore_requested"
+        elif days is None:
             state, event = state._replace(target=STANDARD), "restore_requested"
         elif moves.is_on_drives(version):
             state, event = state.restored_for(days), "restored"

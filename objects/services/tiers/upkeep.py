@@ -125,7 +125,7 @@ async def drop_local_copy(store: Store, copy: RemoteCopy) -> None:
     if not await store.control(unneeded.exists) or (found := await _owner(store, copy)) is None:
         return
     placement = moves.placement_of(moves.subject(found)[1])
-    if placement.tiering == Tiering(copy=str(copy.id)):
+    if placement.tiering._replace(level=None, tier=None) == Tiering(copy=str(copy.id)):
         await moves.commit(store, found, placement, None, drops_local=True)
 
 
@@ -137,7 +137,9 @@ async def _queue_move(store: Store, copy: RemoteCopy) -> bool:
     if (found := await _owner(store, copy)) is None:
         return False
     placement = moves.placement_of(moves.subject(found)[1])
-    state = placement.tiering._replace(target=placement.tiering.target or copy.tier_id)
+    state = placement.tiering
+    if state.target is None:
+        state = state._replace(target=copy.tier_id, next_level=state.level)
     return bool(await moves.commit(store, found, placement._replace(tiering=state), None))
 
 

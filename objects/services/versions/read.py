@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
+from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.values import BucketView
 from core.errors import AccessDenied, NoSuchKey
 from core.ranges import ByteRange
@@ -25,6 +26,8 @@ from objects.values.envelope import SSE_C
 from objects.values.expiration import HEADER as EXPIRATION
 from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
+
+_READS = ("GetObject", "SelectObjectContent")
 
 
 class Readable:
@@ -113,6 +116,10 @@ class Readable:
         """`InvalidObjectState` if the version is archived."""
         reading.require_readable(self._found)
 
+    async def count_read(self, store: Store) -> None:
+        """Count this request as an access for INTELLIGENT_TIERING."""
+        await store.reads.record(self.bucket, self.stored)
+
     async def require_key(self, store: Store) -> None:
         """Raise unless the version could be decrypted now. For those who serve it from a cache."""
         if self.version.encryption is not None:
@@ -132,6 +139,8 @@ class Readable:
             headers["x-amz-replication-status"] = status
         if version.storage_class != "STANDARD" and (restore := version.tiering.restore_header):
             headers["x-amz-restore"] = restore
+        if archive_status := version.tiering.archive_status:
+            headers["x-amz-archive-status"] = archive_status
         mode, until, hold = version.lock
         if mode is not None and self._allows("GetObjectRetention"):
             headers |= Lock(mode, until).headers()
@@ -153,10 +162,12 @@ async def find(
     *,
     operation: str = "GetObject",
     assembles: bool = True,
+    is_access: bool = True,
 ) -> Readable:
     """The named version, or else the current one. One with SSE-C needs its `customer_key`.
 
-    `operation` may also be HeadObject, GetObjectAttributes or SelectObjectContent.
+    `operation` may also be HeadObject, GetObjectAttributes or SelectObjectContent. A GetObject or
+    SelectObjectContent counts as an access, unless `is_access` says that it serves a HEAD.
     """
     assert operation in ("GetObject", "HeadObject", "GetObjectAttributes", "SelectObjectContent")
     parameters = NO_PARAMETERS if version_id is None else Parameters(version_id=version_id)
@@ -166,6 +177,8 @@ async def find(
     readable = Readable(who, key, selected, parameters, customer_key)
     if assembles and swift_headers.is_manifest(selected.version.headers):
         await readable.assemble(store)
+    if selected.version.storage_class == INTELLIGENT_TIERING and is_access and operation in _READS:
+        await readable.count_read(store)
     return readable
 
 

@@ -43,7 +43,7 @@ USABLE_FREE = 0.8
 _SEEDS = [UUID(int=number) for number in range(32)]
 _IN_USE = "SELECT DISTINCT storage_policy FROM segment WHERE state <> 'dead'"
 _PAGE = """
-SELECT key, rank, storage_class, storage_policy,
+SELECT key, rank, storage_class, tiering ->> 'level', storage_policy,
        CASE WHEN storage_policy = ANY (%s) AND EXISTS (SELECT FROM extent WHERE version_id = v.id)
             THEN size END
   FROM version v WHERE bucket_id = %s AND (key, rank) > (%s, %s) ORDER BY key, rank LIMIT %s
@@ -109,8 +109,8 @@ class _Scan:
         after = self.state["after"] or ["", 0]
         page = statements.rows(_PAGE, candidates, bucket.id, *after, PAGE_VERSIONS)
         weaker = Counter(self.state["weaker"])
-        for _, _, storage_class, name, size in page:
-            if size and bucket.policy_for(storage_class) == target:
+        for _, _, storage_class, level, name, size in page:
+            if size and bucket.policy_for(storage_class, level) == target:
                 weaker[name] += size
         self.state |= {"after": list(page[-1][:2]) if page else after, "weaker": dict(weaker)}
         return len(page) == PAGE_VERSIONS

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.models import Bucket
 from buckets.values import BucketView
 from jobs.catalogue import REENCODE
@@ -24,6 +25,9 @@ def reencode(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     bucket = BucketView.of(row)
     policies = [f"{name} {bucket.policy_for(name)}" for name in bucket.storage_classes]
+    policies += [
+        bucket.policy_for(INTELLIGENT_TIERING, name) for name in sorted(bucket.access_levels)
+    ]
     # If the policies changed since the last step, the versions before the cursor are outdated too.
     position = cursor["position"] if cursor and cursor["policies"] == policies else None
     where = "bucket_id = %s AND NOT is_marker"

@@ -24,6 +24,7 @@ from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
 _QUEUED_FOR = f"{MOVING} AND tiering ->> 'target' = %s"
+_TIER = "coalesce(tiering ->> 'tier', storage_class)"
 _IS_REMOTE_ONLY = (
     "(tiering ? 'copy' AND size > 0 AND NOT EXISTS"
     " (SELECT FROM extent WHERE version_id = version.id OFFSET 0))"
@@ -80,4 +81,4 @@ def _routes() -> list[str]:
 def _selection(source: str, target: str) -> tuple[str, ...]:
     if source == LOCAL:
         return f"{_QUEUED_FOR} AND NOT {_IS_REMOTE_ONLY}", target
-    return f"{_QUEUED_FOR} AND storage_class = %s AND {_IS_REMOTE_ONLY}", target, source
+    return f"{_QUEUED_FOR} AND {_TIER} = %s AND {_IS_REMOTE_ONLY}", target, source

@@ -1,0 +1,91 @@
+"""`python -m benchmarks.read_tracking`: what tracking reads costs a GET of INTELLIGENT_TIERING.
+
+One store alternates between turns with and without a mapped level. The cost is the CPU time of
+gateways, nodes and PostgreSQL for each request, which other load disturbs less than a rate.
+"""
+
+import argparse
+import asyncio
+import statistics
+
+from benchmarks import processes
+from benchmarks.client import Access, Connection, Signer, once
+from benchmarks.own_store import own_store, wait_until_idle
+from tests.support.local_store import LocalStore
+
+BUCKET = "tracked"
+OBJECTS = 64
+CONNECTIONS = 16
+ROLES = ("gateway", "node", "postgres")
+SIZES = (4 << 10, 128 << 10)
+
+
+async def prepare(access: Access) -> None:
+    await once(Signer(access), "PUT", f"/{BUCKET}")
+    headers = [("x-amz-storage-class", "INTELLIGENT_TIERING")]
+    for size in SIZES:
+        for number in range(OBJECTS):
+            path = f"/{BUCKET}/{size}-{number}"
+            await once(Signer(access), "PUT", path, body=bytes(size), headers=headers)
+
+
+async def load(access: Access, size: int, requests: int) -> None:
+    signer = Signer(access)
+    heads = [signer.head("GET", f"/{BUCKET}/{size}-{number}") for number in range(OBJECTS)]
+
+    async def client(first: int) -> None:
+        connection = Connection(signer.host, signer.port)
+        for number in range(first, requests, CONNECTIONS):
+            if (status := (await connection.ask(heads[number % OBJECTS])).status) != 200:
+                raise SystemExit(f"A GET failed with {status}.")
+        connection.close()
+
+    await asyncio.gather(*map(client, range(CONNECTIONS)))
+
+
+def cpu_s(store: LocalStore) -> float:
+    used = processes.cpu_by_role(store.home)
+    return sum(used[role] for role in ROLES)
+
+
+def cpu_us_per_get(store: LocalStore, size: int, requests: int) -> float:
+    asyncio.run(load(store.access, size, 4 * OBJECTS))
+    before = cpu_s(store)
+    asyncio.run(load(store.access, size, requests))
+    return 1e6 * (cpu_s(store) - before) / requests
+
+
+def measure(store: LocalStore, rounds: int, requests: int) -> None:
+    asyncio.run(prepare(store.access))
+    wait_until_idle(store.home)
+    costs: dict[tuple[int, bool], list[float]] = {}
+    is_tracking = False
+    for number in range(rounds):
+        # Off, on, then on, off: a drift of the machine cancels out.
+        for is_wanted in (bool(number % 2), not number % 2):
+            if is_wanted != is_tracking:
+                store.manage("tiering", "set" if is_wanted else "remove", "frequent")
+                is_tracking = is_wanted
+            for size in SIZES:
+                count = requests if size == SIZES[0] else requests // 4
+                costs.setdefault((size, is_wanted), []).append(cpu_us_per_get(store, size, count))
+    for size in SIZES:
+        off, on = costs[size, False], costs[size, True]
+        extra = [100 * (one / other - 1) for one, other in zip(on, off, strict=True)]
+        print(
+            f"{size >> 10} KiB: {statistics.median(off):.0f} us off, {statistics.median(on):.0f} us"
+            f" on; {statistics.median(extra):+.1f} % ({min(extra):+.1f} to {max(extra):+.1f})"
+        )
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=10)
+    parser.add_argument("--requests", type=int, default=10_000, help="Of 4 KiB, in each turn.")
+    options = parser.parse_args()
+    with own_store() as store:
+        measure(store, options.rounds, options.requests)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,60 @@
+"""A bucket's archive rules for INTELLIGENT_TIERING, and what its levels hold."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from django import forms
+
+from buckets.access_levels import ARCHIVE, DEEP_ARCHIVE
+from buckets.configuration.intelligent_tiering import MAX_DAYS, MIN_DAYS
+from core.errors import AccessDenied
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.fields import TagsField, exact_text, flag, number
+from dashboard.router import page
+from rest.configuration import Json
+
+
+class ArchiveRuleForm(SettingsForm):
+    part = "intelligent-tiering"
+
+    id = forms.CharField(label="Name", max_length=64)
+    enabled = flag("Enabled", initial=True)
+    prefix: Any = exact_text("Prefix")
+    tags = TagsField(required=False)
+    archive_days = number("Archive after days unread", MIN_DAYS[ARCHIVE], max_value=MAX_DAYS)
+    deep_archive_days = number(
+        "Deep archive after days unread", MIN_DAYS[DEEP_ARCHIVE], max_value=MAX_DAYS
+    )
+
+    headings = {"prefix": "Which objects", "archive_days": "When they need a restore"}
+
+
+@page("buckets/<str:bucket>/tiering/", "bucket_tiering")
+class BucketTieringView(RulesPage):
+    tab = "tiering"
+    template = "tiering"
+    editor_template = "tiering_rule"
+    rule_form = ArchiveRuleForm
+    columns = ("Name", "Applies to", "Archive", "Deep archive")
+    advice = "Archive INTELLIGENT_TIERING objects that nobody reads. They then need a restore."
+
+    def cells(self, rule: Json) -> Sequence[str]:
+        days = (rule[name] for name in ("archive_days", "deep_archive_days"))
+        return rule["id"], scope_of(rule), *(f"After {one} days" if one else "" for one in days)
+
+    def context(self) -> Json:
+        usage = self.api.get(f"{self.resource}/intelligent-tiering/usage")
+        return super().context() | {"usage": usage}
+
+    def review(self, rule: Json) -> Json:
+        digest = hashlib.sha256(repr(rule).encode()).hexdigest()
+        if self.request.POST.get("previewed") != digest:
+            # Someone who may not list the bucket saves without a preview.
+            with suppress(AccessDenied):
+                path = f"{self.resource}/intelligent-tiering/preview"
+                return {"preview": self.api.post(path, {"rules": [rule]}), "digest": digest}
+        return {}

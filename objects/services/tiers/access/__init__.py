@@ -1,0 +1,1 @@
+"""Tiering by access pattern: the levels of INTELLIGENT_TIERING."""
