@@ -298,6 +298,13 @@ class Websites:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Cdns:
+    """CDNs in front of buckets."""
+    repeat_after_s: float = setting("30", "Each purge is sent again after this long, for responses that were on their way to the CDN.", kind=text.positive_number)
+    signed_ttl_s: float = setting("60", "Longest time that an edge serves a private object to signed URLs before the store checks the signer's rights again.", kind=text.number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class BucketLogs:
     """Server access logs, delivered into a bucket."""
     interval_s: float = setting("60", "How long a process collects a bucket's records before it writes them as one object.", kind=text.positive_number)
@@ -379,6 +386,7 @@ class Config:
     encryption: Encryption
     kms: Kms
     websites: Websites
+    cdn: Cdns
     bucket_logs: BucketLogs
     select: Select
     limits: Limits

@@ -18,6 +18,7 @@ from jobs.models import FAILED, Job, JobFamily
 from objects.models import RemoteCopy
 from objects.services.reports import availability
 from objstore_backup import status as backup_status
+from objstore_cdn import purges as cdn_purges
 from objstore_django import statements
 from objstore_events.models import Delivery
 from replication.models import Link
@@ -194,6 +195,13 @@ def _work() -> Iterator[Finding]:
             f"Replication fails for {counted(count, 'destination')}.",
             "See the errors",
             "/admin/replication/link/",
+        )
+    failing = cdn_purges.due().exclude(last_error="")
+    for name in failing.values_list("cdn__name", flat=True).distinct():
+        yield Finding(
+            f"Purges of the CDN {name} fail, so it may serve old or private objects.",
+            "See why",
+            f"/ui/cdns/{name}/",
         )
     if Delivery.objects.filter(dead=True).exists():
         yield Finding(

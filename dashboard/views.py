@@ -40,6 +40,7 @@ _NAVIGATION = (
     ("tiering", "Tiering", "/ui/tiering/", "layers", Role.OPERATOR),
     ("access", "Access", "/ui/access/", "key-round", Role.TENANT_USER),
     ("encryption", "Encryption", "/ui/encryption/", "lock", Role.TENANT_ADMIN),
+    ("cdns", "CDNs", "/ui/cdns/", "globe", Role.OPERATOR),
     ("graphql", "GraphQL", "/ui/graphql/", "braces", Role.TENANT_USER),
 )
 

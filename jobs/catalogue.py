@@ -227,6 +227,18 @@ DELIVER = Family(
     subject="event target",
     external=True,
 )
+CDN = Family(
+    name="cdn",
+    does="Queues CDN purges for new changes.",
+    every_s=1,
+)
+CDN_PURGE = Family(
+    name="cdn_purge",
+    does="Sends queued purges to a CDN.",
+    subject="CDN and number of its URL",
+    slice_s=10.0,
+    external=True,
+)
 REPLICATION = Family(
     name="replication",
     does="Starts the jobs that send and resync replication backlogs.",

@@ -49,6 +49,7 @@ INSTALLED_APPS = [
     "objects",
     "journal",
     "activity",
+    "objstore_cdn",
     "objstore_events",
     "objstore_inventory",
     "replication",

@@ -35,6 +35,7 @@ from objects.services.access_logs import delivery, recording
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
 from objects.values.conditions import http_date
+from objstore_cdn.cacheability import NOT_SHARED
 from objstore_swift import cors, routing, temp_urls
 from objstore_swift.request import Request
 from objstore_swift.response import HTML, Response, Stream, error_response, message_of
@@ -109,6 +110,8 @@ class Gateway:
             response = error_response(error, request)
         if request.is_temp_url:
             temp_urls.finish(request, response)
+        if request.method in ("GET", "HEAD") and not (request.is_public and response.status < 400):
+            response.headers |= NOT_SHARED
         with suppress(StoreError):  # neither of these may fail the request
             if "origin" in request.headers and request.method != "OPTIONS":
                 await cors.add_headers(request, self._store, response)

@@ -67,6 +67,8 @@ class Request:
     caller: Caller | None = None
     who: Requester = field(init=False)
     is_temp_url: bool = False
+    # The response is an object that everyone may always read.
+    is_public: bool = False
     auth_type: str | None = None
     signature_version: str | None = None
     signature_age_ms: int | None = None

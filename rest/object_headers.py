@@ -14,6 +14,7 @@ from objects.values.client import Client
 from objects.values.conditions import told_date
 from objects.values.draft import Conditions, Draft
 from objects.values.validation import content_md5, parse_tagging_header
+from objstore_cdn.cacheability import NOT_SHARED
 
 _METADATA = "x-amz-meta-"
 _STORED = (
@@ -73,6 +74,7 @@ def cache_headers(version: VersionView) -> dict[str, str]:
         "last-modified": told_date(version.last_modified),
         "cache-control": version.headers.get("cache-control", "private, no-cache"),
         "vary": "Authorization, Cookie, X-Objstore-Tenant",
+        **NOT_SHARED,
     }
 
 

@@ -39,6 +39,7 @@ from core.observability.request_log import AccessLog
 from objects.services.access_logs.delivery import is_logged
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
+from s3 import caching, edge
 from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
 from s3.handlers import absent, cors
@@ -155,6 +156,8 @@ class Gateway:
                 headers = self._headers(call, reply, incoming)
             if "origin" in call.headers:
                 headers += await cors.response_headers(call, self._store, reply.status)
+            if call.method in ("GET", "HEAD"):
+                headers = caching.with_cache_headers(call, reply.status, headers)
             await self._send(call, reply, headers, receive, send)
             status = reply.status
         except _ClientGone:
@@ -199,7 +202,7 @@ class Gateway:
 
     def _is_probe(self, call: Call, scope: Scope) -> bool:
         """Whether this asks for the gateway's health, not for an object in a bucket's host."""
-        if call.raw_query or any(name == b"authorization" for name, _ in call.raw_headers):
+        if call.raw_query or any(name in _NOT_OF_PROBES for name, _ in call.raw_headers):
             return False  # a client that means a bucket
         hosts = [value.decode("latin-1") for name, value in call.raw_headers if name == b"host"]
         if len(hosts) > 1 or (not hosts and scope["http_version"] != "1.0"):
@@ -213,6 +216,9 @@ class Gateway:
         if host is None:
             host = _no_host(scope)
         call.host = host
+        if edge.HEADER in call.headers:
+            call.operation = edge.OPERATION
+            return
         if (site := self._websites.bucket(host)) is not None:
             call.operation, call.bucket = website.OPERATION, site
             return
@@ -373,6 +379,7 @@ _UNMATCHED = Operation(
 _UPLOADS = frozenset({"PutObject", "UploadPart"})
 _SAMPLED = frozenset({"GetObject", "HeadObject", "DeleteObject"})
 _PROBES = frozenset({b"/health", b"/ready"})
+_NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})
 
 
 class _ClientGone(Exception):
@@ -395,6 +402,7 @@ def _new_call(scope: Scope, request_id: str) -> Call:
     call.headers = {}
     call.query = {}
     call.bucket = call.key = call.caller = call.signature = None
+    call.fill = call.served = None
     call.operation = _UNMATCHED
     call.auth_type = call.signature_version = call.signature_age_ms = call.payload_hash = None
     call.tls_version = scope.get("tls_version")

@@ -20,6 +20,7 @@ from core.io.streams import Body
 if TYPE_CHECKING:
     from objects.access.requester import Requester
     from objects.metadata.found import Found
+    from objstore_cdn.origin import Fill
 
 Header = tuple[bytes, bytes]
 
@@ -48,6 +49,8 @@ class Call:
     - `bucket`, `key`: decoded text, None when the path names none. `raw_path` is what was signed.
     - `found`: answer of the one look-up; `caller` is `found.caller`, never None in a handler unless
       the operation allows anonymous callers.
+    - `fill`: set if a CDN sent the request.
+    - `served`: the look-up of the object that a website or a CDN is given.
     - `who`: what a handler passes to its service, which authorizes it.
     - `body`: reads the request's payload, decoded and verified; `Whole` when it was small.
     - `payload_sha256`: hex digest the payload must have, or None when the client signed none.
@@ -60,6 +63,7 @@ class Call:
         "bytes_in",
         "bytes_out",
         "caller",
+        "fill",
         "found",
         "headers",
         "host",
@@ -75,6 +79,7 @@ class Call:
         "raw_query",
         "request_id",
         "secure",
+        "served",
         "signature",
         "signature_age_ms",
         "signature_version",
@@ -94,6 +99,8 @@ class Call:
     key: str | None
     operation: Operation
     found: Found
+    fill: Fill | None
+    served: Found | None
     who: Requester
     caller: Any
     body: Body

@@ -14,10 +14,13 @@ from core.signing import sigv4, sigv4_claim
 class Signer:
     """Signs for one access key."""
 
-    def __init__(self, access_key: str, secret_key: str, region: str = "us-east-1") -> None:
+    def __init__(
+        self, access_key: str, secret_key: str, region: str = "us-east-1", service: str = "s3"
+    ) -> None:
         self.access_key = access_key
         self._secret = secret_key
         self._region = region
+        self._service = service
 
     def headers(
         self,
@@ -100,14 +103,14 @@ class Signer:
             access_key=self.access_key,
             day=stamp[:8],
             region=self._region,
-            service="s3",
+            service=self._service,
             signed_headers=signed_headers,
             signature="",
             timestamp=stamp,
         )
 
     def _key(self, claim: sigv4_claim.Claim) -> sigv4.SigningKey:
-        return sigv4.signing_key(self._secret, claim.day, self._region)
+        return sigv4.signing_key(self._secret, claim.day, self._region, self._service)
 
 
 def _stamp(now: datetime | None) -> str:

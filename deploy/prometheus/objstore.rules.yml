@@ -113,6 +113,11 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Objects of {{ $labels.bucket }} keep failing to replicate."}
 
+      - alert: ObjstoreCdnPurgesDelayed
+        expr: max by (cdn) (objstore_cdn_purge_lag_seconds) > 300
+        labels: {severity: warning}
+        annotations: {summary: "Purges of {{ $labels.cdn }} have waited for over 5 minutes."}
+
       - alert: ObjstoreEventsDelayed
         expr: max by (target) (objstore_events_lag_seconds) > 900
         labels: {severity: warning}

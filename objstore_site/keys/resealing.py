@@ -15,6 +15,7 @@ from core import crypto, failpoints
 from core.errors import BadFormat
 from kms.models import KmsKey
 from kms.providers.base import LOCAL
+from objstore_cdn.models import Cdn
 from objstore_events.models import EventTarget
 from replication.models import Remote
 from tenants.iam.models import IamSession
@@ -41,6 +42,7 @@ COLUMNS = (
     SealedColumn(IamSession, "secret", "access-key:session:{}"),
     SealedColumn(Remote, "secret", "access-key:remote:{}"),
     SealedColumn(EventTarget, "secret", "access-key:event-target:{}"),
+    SealedColumn(Cdn, "secret", "access-key:cdn:{}"),
     SealedColumn(SecondFactor, "secret", "second-factor:{}", "user_id"),
     SealedColumn(StorageClass, "options", "storage-class:{}", "name"),
     SealedColumn(TempUrlKey, "secret", "temp-url-key:{}"),

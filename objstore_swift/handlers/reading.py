@@ -25,6 +25,7 @@ from objects.services.versions.read import Readable
 from objects.store import Store
 from objects.values.conditions import judge_read, still_applies, told_date
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, STATIC, StaticSummary
+from objstore_cdn.cacheability import is_shareable
 from objstore_swift import ranges, whole_segments
 from objstore_swift.request import Request
 from objstore_swift.response import Response, timestamp, written_at
@@ -36,6 +37,7 @@ _END_OF_TIME = datetime.max.replace(tzinfo=UTC)
 async def get(request: Request, store: Store) -> Response:
     wants_manifest = request.query.get("multipart-manifest") == "get"
     readable = await find(request, store, request.who, request.bucket, request.key)
+    request.is_public = request.who.credential is None and is_shareable(readable.found, request)
     headers = _headers(readable)
     if wants_manifest and "x-static-large-object" in headers:
         return await _static_manifest(request, store, readable, headers)

@@ -8,9 +8,11 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from core.errors import InvalidArgument
 from objects.services import (
     presign,
 )
+from objstore_cdn import service as cdn_service
 from rest.fields import AnyCaseChoice, Key, url_lifetime
 from rest.router import route
 from rest.serializers import Shape, Text
@@ -25,6 +27,9 @@ class PresignSerializer(Shape):
     version_id = serializers.CharField(required=False)
     content_type = serializers.RegexField(
         r"^[ -~]+$", max_length=255, required=False, help_text="Restricts a PUT to this type."
+    )
+    cdn = serializers.BooleanField(
+        default=False, help_text="A signed URL of the bucket's CDN, to GET the current version."
     )
 
 
@@ -46,6 +51,13 @@ class PresignView(DataView):
         """Make a URL for one operation on one object. It ends with the caller's own access."""
         given = self.body(PresignSerializer)
         method, expires_s = given.pop("operation"), given.pop("expires")
+        if given.pop("cdn"):
+            if method not in ("GET", "HEAD") or not given.keys() <= {"bucket", "key"}:
+                raise InvalidArgument(
+                    "A CDN only serves reads of the current version.", field="cdn"
+                )
+            signed = call(cdn_service.sign_url, self.requester, expires_s=expires_s, **given)
+            return Response(PresignedUrlSerializer(signed).data)
         signed = call(
             presign.presign,
             self.requester,

@@ -85,6 +85,7 @@ async def _page(call: Call, store: Store, site: Website, path: str) -> Reply:
             raise
         return _redirect(302, _with_query(call, _path_of(f"{path}/")))
     call.found.version = page.version  # for the access log
+    call.served = page.found
     location = page.version.headers.get(_REDIRECT, "")
     if location.startswith(("/", "http://", "https://")):
         return _redirect(301, location)

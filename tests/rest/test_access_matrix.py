@@ -180,6 +180,8 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         "dead_letter_list",
         "failing_event_list",
         "remote",
+        "cdn",
+        "cdn_purge_list",
         "kms_key",
     }
 

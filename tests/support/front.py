@@ -107,7 +107,7 @@ class _Handler(BaseHTTPRequestHandler):
         for piece in body:
             self.wfile.write(piece)
 
-    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = answer
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = do_OPTIONS = do_PURGE = answer
 
 
 class Front(ThreadingHTTPServer):

@@ -15,6 +15,7 @@ from objects.services.reports import availability
 from objects.services.tiers import report as tier_report
 from objects.services.tiers.access import report as access_report
 from objstore_backup import status as backup_status
+from objstore_cdn import purges as cdn_purges
 from objstore_django import statements
 from objstore_events import delivery
 from objstore_inventory import schedule as inventory_schedule
@@ -90,6 +91,7 @@ def measure() -> None:
     access_report.measure()
     availability.measure()
     backup_status.measure()
+    cdn_purges.measure()
     delivery.measure()
     inventory_schedule.measure()
     links.measure()

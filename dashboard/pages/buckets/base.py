@@ -33,6 +33,7 @@ TABS = {
     "replication": "Replication",
     "notifications": "Notifications",
     "website": "Website",
+    "cdn": "CDN",
     "logging": "Logs",
     "inventory": "Inventory",
     "connect": "Connect",

@@ -24,6 +24,7 @@ from dashboard.pages.buckets.protection import RetentionForm
 from dashboard.router import page
 from dashboard.views import describe_error, errors_into
 from objects.values.lock_state import Lock
+from objstore_cdn.models import Attachment
 from rest.configuration import Json
 from rest.fields import HeaderValue
 
@@ -89,6 +90,8 @@ class ObjectView(BucketPage):
             context["preview"] = {"kind": "customer_key"}
         tags = self.if_allowed(f"object-tags/{self.key}", versionId=self.version)
         form = form or (tags and TagsForm(initial=tags))
+        attachments = Attachment.objects.filter(bucket=self.bucket)
+        context["has_cdn"] = self.version is None and attachments.exists()
         return self.show("object", form=form, lock=self._lock(), **context)
 
     def _lock(self) -> Json | None:
@@ -183,6 +186,8 @@ class UnarchiveView(ObjectAction):
 class ShareView(ObjectAction):
     def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
         wanted = self.target | {"bucket": bucket, "expires": request.POST.get("expires")}
+        if request.POST.get("cdn"):
+            wanted["cdn"] = True
         return self.render(
             "dashboard/buckets/share.html", {"link": self.api.post("presign", wanted)}
         )

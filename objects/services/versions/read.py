@@ -67,6 +67,11 @@ class Readable:
         return self._found.version
 
     @property
+    def found(self) -> Found:
+        """The look-up that authorized the read."""
+        return self._found
+
+    @property
     def caller_tenant_id(self) -> UUID | None:
         """None for an anonymous request."""
         caller = self._found.caller

@@ -1,0 +1,1 @@
+"""CDNs in front of buckets: what they may cache, signed edge URLs, and purges."""

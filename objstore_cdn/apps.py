@@ -1,0 +1,9 @@
+"""The Django application of CDNs."""
+
+from django.apps import AppConfig
+
+
+class CdnConfig(AppConfig):
+    name = "objstore_cdn"
+    label = "cdn"
+    verbose_name = "CDN"

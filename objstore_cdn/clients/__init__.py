@@ -1,0 +1,1 @@
+"""The purge API of each kind of CDN."""

@@ -1,0 +1,1 @@
+"""The `cdn` command."""

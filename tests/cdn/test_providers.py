@@ -1,0 +1,165 @@
+"""Cloudflare, Fastly and CloudFront, as mocks: purges, limits, errors and response headers."""
+
+from urllib.parse import quote, urlsplit
+
+import pytest
+
+from jobs.step import NotYet
+from objstore_cdn.models import Purge
+from tests.cdn import providers
+from tests.cdn.support import (
+    DOMAIN,
+    SECRET,
+    publish,
+    queue_purges,
+    run_purges,
+    set_policy,
+    statement,
+)
+from tests.support.front import serving
+from tests.support.raw_asgi import plain
+from workers.handlers.caches.cdn_purge import cdn_purge
+
+only_cloudfront = pytest.mark.parametrize("provider", ["cloudfront"], indirect=True)
+
+
+@pytest.fixture(params=providers.MOCKS)
+def provider(request, operator, api, bucket):
+    mock = providers.MOCKS[request.param]()
+    with serving(mock) as mock.front:
+        mock.kind = request.param
+        cdn = {"name": "cdn", "kind": mock.kind, "urls": [mock.front.url], "domain": DOMAIN}
+        cdn |= {"secret": SECRET, "resource_id": providers.RESOURCE, "api_token": providers.TOKEN}
+        cdn |= {"api_key_id": providers.KEY_ID} if mock.kind == "cloudfront" else {}
+        operator.post("cdns", cdn, expect=201)
+        api.put(f"buckets/{bucket}/cdn", {"cdn": "cdn", "ttl_s": 500}, expect=200)
+        yield mock
+
+
+@pytest.fixture
+def fill(site, bucket):
+    def fill(target, secret=SECRET):
+        headers = {"host": f"{bucket}.{DOMAIN}", "x-objstore-cdn": secret}
+        return site.send_s3(plain("GET", target, headers=headers))
+
+    return fill
+
+
+def purge(api, bucket, **what):
+    api.post(f"buckets/{bucket}/cdn/purges", what, expect=202)
+
+
+def test_an_overwrite_purges_what_the_response_named(provider, s3, bucket, fill):
+    publish(s3, bucket)
+    run_purges()
+    provider.purged.clear()
+    s3.put_object(Bucket=bucket, Key="a/b.jpg", Body=b"one")
+    answer = fill("/a/b.jpg")
+    run_purges()
+
+    if provider.kind == "cloudflare":
+        names, lifetime = answer["cache-tag"].split(","), answer["cloudflare-cdn-cache-control"]
+    elif provider.kind == "fastly":
+        names, lifetime = answer["surrogate-key"].split(), answer["surrogate-control"]
+    else:
+        names, lifetime = ["/a/b.jpg"], answer["cache-control"]
+    assert provider.purged == names[-1:]
+    assert lifetime in ("max-age=500", "max-age=0, s-maxage=500")
+
+
+def test_many_purges_go_in_batches_within_the_limits(provider, api, bucket):
+    purge(api, bucket, keys=[f"k{number}" for number in range(600)])
+    run_purges()
+    assert len(set(provider.purged)) == 600
+    assert len(provider.front.calls) == -(-600 // provider.batch)
+
+
+def test_a_rate_limit_delays_purges_and_loses_none(provider, api, operator, bucket):
+    provider.allowance = 0
+    purge(api, bucket, keys=["k"])
+    with pytest.raises(NotYet) as waiting:
+        list(cdn_purge("cdn/0", None, None))
+    assert waiting.value.after_s == (300 if provider.kind == "fastly" else 20)
+    assert operator.get("cdns/cdn").json()["queued"] == 1
+
+    provider.allowance = 1
+    run_purges()
+    assert len(provider.purged) == 1
+    assert operator.get("cdns/cdn").json()["last_error"] == ""
+
+
+@pytest.mark.parametrize(
+    ("wrong", "statuses"), [("api_token", ("401", "403")), ("resource_id", ("404",))]
+)
+def test_wrong_settings_are_reported(provider, api, operator, bucket, wrong, statuses):
+    operator.post("cdns/cdn/test", expect=204)
+    operator.patch("cdns/cdn", {wrong: "something-else"}, expect=200)
+    purge(api, bucket)
+    run_purges()
+    error = operator.get("cdns/cdn").json()["last_error"]
+    assert any(f"answered {status}: " in error for status in statuses)
+    assert "operator" in api.get(f"buckets/{bucket}/cdn/status").json()["last_error"]
+
+
+ECHO = providers.TOKEN.encode()
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        (200, {}, b"<html>Welcome</html>"),
+        (200, {}, b'{"success": false, "errors": [{"message": "%s\\u0000"}]}' % ECHO),
+        (500, {}, b'{"msg": "%s"} <Message>%s</Message>' % (ECHO, ECHO)),
+        (302, {"location": "/elsewhere"}, b""),
+        None,
+    ],
+)
+def test_no_other_answer_counts_as_a_purge(provider, api, bucket, answer):
+    provider.front.answer = lambda call: answer
+    purge(api, bucket)
+    run_purges()
+    row = Purge.objects.get()
+    assert (row.state, row.failures, len(provider.front.calls)) == ("queued", 1, 1)
+    assert row.last_error
+    assert providers.TOKEN not in row.last_error
+
+
+def test_links_are_checked_by_the_store_and_never_cached(provider, api, s3, bucket, fill):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"one", CacheControl="public, max-age=600")
+    url = api.post("presign", {"bucket": bucket, "key": "k", "cdn": True}).json()["url"]
+    assert url.startswith(f"https://{bucket}.{DOMAIN}/k?")
+    answer = fill(f"/k?{urlsplit(url).query}")
+    assert (answer.body, answer["cache-control"]) == (b"one", "private, no-cache")
+    assert answer["cdn-cache-control"] == "no-store"
+    assert fill("/k").status == fill(f"/k?{urlsplit(url).query}", "wrong").status == 403
+
+
+def test_an_unknown_visitor_does_not_pass_a_deny_by_address(provider, s3, bucket, fill):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"one")
+    blocked = {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}
+    set_policy(s3, bucket, statement(bucket), statement(bucket, "Deny", Condition=blocked))
+    assert fill("/k").status == fill("/k", f"{SECRET} 192.0.2.1 https").status == 403
+    assert fill("/k", f"{SECRET} 198.51.100.1 https").status == 200
+
+
+@only_cloudfront
+def test_cloudfront_may_cache_only_what_an_invalidation_reaches(provider, s3, bucket, fill):
+    publish(s3, bucket)
+    run_purges()
+    provider.purged.clear()
+    for key in ("plain", "a/b c~*", "d//é"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"one")
+        assert "s-maxage" in fill(f"/{quote(key)}")["cache-control"]
+    for target in ("/%70lain", "/plain?v=2", "/%61/b%20c~*"):
+        answer = fill(target)
+        assert (answer.status, answer["cache-control"]) == (200, "private, no-cache")
+    run_purges()
+    assert provider.purged == ["/a/b*", "/d/*", "/plain"]
+
+
+@only_cloudfront
+def test_too_many_wildcards_become_one(provider, api, bucket):
+    queue_purges()
+    purge(api, bucket, prefixes=[f"p{number}/" for number in range(16)])
+    run_purges()
+    assert provider.purged == ["/*"]

@@ -1,0 +1,30 @@
+"""Sends the purges that are due to one edge server or provider."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from jobs.catalogue import CDN_PURGE, LONGEST_WAIT_S
+from jobs.step import NotYet, Step
+from objstore_cdn import purges
+from objstore_cdn.clients.http import PurgeFailed
+from objstore_cdn.models import Cdn
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+
+@handles(CDN_PURGE)
+def cdn_purge(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    name, _, number = subject.partition("/")
+    index, done = int(number), cursor or 0
+    # The CDN is read for each batch, since an operator may change it.
+    while (cdn := Cdn.objects.filter(name=name).first()) and index < len(cdn.urls):
+        try:
+            sent = purges.send_batch(cdn, index)
+        except PurgeFailed as error:
+            raise NotYet(str(error), after_s=min(error.retry_after_s, LONGEST_WAIT_S)) from error
+        if not sent:
+            return
+        done += sent
+        yield Step(done=done, cursor=done)
