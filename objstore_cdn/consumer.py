@@ -15,9 +15,8 @@ from journal import feed
 from journal.changes import Change, ObjectChange, RowChange
 from objstore_cdn import purges
 from objstore_cdn.models import Attachment, Cdn
+from objstore_cdn.purges import CONSUMER
 from objstore_django import statements
-
-CONSUMER = "cdn"
 
 _OBJECT_REASONS = {
     "put": "written",

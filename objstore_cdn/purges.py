@@ -16,6 +16,7 @@ from buckets.models import BucketDocument
 from core import clock
 from core.config import config
 from core.observability import metrics
+from jobs import feed_status
 from objstore_cdn.clients import kinds
 from objstore_cdn.clients.http import PurgeFailed
 from objstore_cdn.models import Attachment, Cdn, Purge
@@ -23,6 +24,8 @@ from objstore_cdn.tags import Target
 
 Scope, State = Purge.Scope, Purge.State
 
+# The name of the change feed's cursor.
+CONSUMER = "cdn"
 # A longer backlog of one bucket is replaced by a purge of the whole bucket.
 MAX_BACKLOG = 2000
 HISTORY = 2000
@@ -70,13 +73,16 @@ def _add(attachment: Attachment, wanted: list[tuple[str, str, str]]) -> None:
             "bucket_id": attachment.bucket_id,
             "host": attachment.host,
         }
-        backlog, rows = due().filter(**place), wanted
-        if backlog.count() + len(wanted) > MAX_BACKLOG:
-            backlog.delete()
-            rows = [(Scope.BUCKET, "", "many changes")]
-        Purge.objects.bulk_create(
-            Purge(scope=scope, path=path, reason=reason, **place) for scope, path, reason in rows
-        )
+        waiting = due().filter(**place)
+        if waiting.count() + len(wanted) > MAX_BACKLOG:
+            # It takes over from the oldest, so that an outage stays visible.
+            oldest = waiting.order_by("due").values("due", "failures", "last_error").first()
+            waiting.delete()
+            Purge.objects.create(scope=Scope.BUCKET, reason="many changes", **place, **oldest or {})
+        else:
+            Purge.objects.bulk_create(
+                Purge(scope=scope, path=path, reason=why, **place) for scope, path, why in wanted
+            )
 
 
 def due() -> QuerySet[Purge]:
@@ -119,13 +125,17 @@ def _rows(batch: Iterable[Purge]) -> QuerySet[Purge]:
 
 
 def backlog(*, cdn: Cdn | None = None, bucket_id: UUID | None = None) -> dict[str, Any]:
-    """How many purges of a CDN, or of one bucket on it, are due, for how long, and why."""
+    """How many purges of a CDN, or of one bucket on it, are due, for how long, and why.
+
+    The lag also covers changes whose purges have not been queued yet.
+    """
     rows = due().filter(cdn=cdn)
     if bucket_id is not None:
         rows = rows.filter(Q(bucket_id=bucket_id) | Q(scope=Scope.ALL))
     found = rows.aggregate(queued=Count("id"), oldest=Min("due"))
     error = rows.exclude(last_error="").values_list("last_error", flat=True).first()
     lag_s = (clock.now() - found["oldest"]).total_seconds() if found["oldest"] else 0.0
+    lag_s = max([lag_s, *(one.lag_s for one in feed_status.consumers() if one.name == CONSUMER)])
     return {
         "queued": found["queued"],
         "lag_s": max(round(lag_s, 1), 0.0),

@@ -70,7 +70,7 @@ def add(name: str, given: Definition, *, actor: str) -> Cdn:
     if Cdn.objects.filter(name=name).exists():
         raise EntityAlreadyExists(f"There is already a CDN named {name}.")
     if not Cdn.objects.exists():
-        feed.finish_resync(consumer.CONSUMER, feed.begin_resync(consumer.CONSUMER))
+        feed.finish_resync(purges.CONSUMER, feed.begin_resync(purges.CONSUMER))
     default_url = kinds.CLIENTS[given.kind].default_url
     cdn = Cdn(name=name, kind=given.kind, urls=[default_url] if default_url else [])
     _save(cdn, given, Credentials(secret="", link_key=secrets.token_hex(32)))

@@ -86,6 +86,10 @@ async def _read(call: Call, store: Store, fill: origin.Fill, found: Found) -> Re
     call.key, call.operation = check_key(fill.path), _READS[call.method]
     await judgement.admit(call, store, found)
     call.served, call.who.confined_to = found, fill.bucket_id
+    if fill.kind == "nginx" and not cacheability.is_shareable(found, call):
+        # A 304 would renew nginx's earlier copy, whatever its headers say.
+        call.headers.pop("if-none-match", None)
+        call.headers.pop("if-modified-since", None)
     return await call.operation.handler(call, store)
 
 

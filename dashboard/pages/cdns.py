@@ -10,6 +10,7 @@ from django.http import HttpRequest, HttpResponse
 from core.errors import InvalidArgument
 from dashboard.router import page
 from dashboard.views import PageView, errors_into
+from objstore_cdn.credentials import SELF_HOSTED
 from objstore_cdn.models import Cdn
 from rest.configuration import Json
 from tenants.models import Role
@@ -91,7 +92,7 @@ class CdnView(PageView):
                 self.api.send("DELETE", f"cdns/{name}")
                 return self.done(f"Removed {name}.", "/ui/cdns/")
             case None:
-                form = _settings_form(request.POST)
+                form = _settings_form(self.api.get(f"cdns/{name}"), request.POST)
                 if form.is_valid():
                     with errors_into(form):
                         self.api.patch(f"cdns/{name}", form.body())
@@ -104,15 +105,19 @@ class CdnView(PageView):
         context = {
             "title": name,
             "cdn": cdn,
-            "form": refused or _settings_form(initial=cdn | {"urls": " ".join(cdn["urls"])}),
+            "form": refused or _settings_form(cdn),
             "purges": self.api.get(f"cdns/{name}/purges", cursor=self.cursor or None, limit=20),
         }
         return self.render("dashboard/cdns/cdn.html", context)
 
 
-def _settings_form(data: Any = None, initial: Json | None = None) -> CdnForm:
-    form = CdnForm(data, initial=initial)
-    del form.fields["name"], form.fields["kind"]
+def _settings_form(cdn: Json, data: Any = None) -> CdnForm:
+    form = CdnForm(data, initial=cdn | {"urls": " ".join(cdn["urls"])})
     for name in ("secret", "api_token", "api_key_id"):
         form.fields[name].help_text = "Empty to keep it."
+    del form.fields["name"], form.fields["kind"]
+    if cdn["kind"] in SELF_HOSTED:
+        del form.fields["resource_id"], form.fields["api_token"]
+    if cdn["kind"] != Cdn.Kind.CLOUDFRONT:
+        del form.fields["api_key_id"]
     return form

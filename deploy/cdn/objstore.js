@@ -37,6 +37,10 @@ function action(r) {
     if (r.method === 'PURGE') {
         return 'purge';
     }
+    // The store would drop a fragment, and its purges would miss this copy.
+    if (target(r).includes('#')) {
+        return 'refuse';
+    }
     if (!/[?&]objstore-token=/.test(target(r))) {
         return 'serve';
     }

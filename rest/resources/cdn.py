@@ -48,7 +48,7 @@ class NewCdnSerializer(CdnSettingsSerializer):
 
 class PurgeBacklogSerializer(Shape):
     queued = serializers.IntegerField(help_text="Purges that are due.")
-    lag_s = serializers.FloatField(help_text="How long the oldest has been due.")
+    lag_s = serializers.FloatField(help_text="Age of the oldest change that is not purged.")
     last_error = Text(allow_blank=True)
 
 

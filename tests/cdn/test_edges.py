@@ -322,6 +322,20 @@ def test_a_link_ends_with_the_signers_right(edge):
         wait_for(lambda: edge.get(link).status == 403, "the cached copy to expire")
 
 
+def test_a_revalidation_does_not_renew_a_copy_that_has_become_conditional(edge):
+    edge.put("k")
+    allow = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}
+    user = edge.api.new_user(allow)
+    link = edge.link("k", api=user)
+    with config.override(cdn={"signed_ttl_s": 1}):
+        assert edge.get(link).status == 200
+    allow["Condition"] = {"StringEquals": {"aws:UserAgent": "ours"}}
+    edge.api.patch(f"users/{user.user.id}", {"policy": {"Statement": [allow]}}, expect=200)
+
+    wait_for(lambda: not edge.get(link, User_Agent="ours").is_hit, "the cached copy to expire")
+    assert edge.get(link, User_Agent="theirs").status == 403
+
+
 def test_conditions_apply_to_each_visitor(edge):
     edge.put("k")
     for network, status in (("127.0.0.0/8", 200), ("192.0.2.0/24", 403)):

@@ -14,6 +14,7 @@ from objstore_cdn.models import Attachment, Cdn, Purge
 from tests.cdn.support import DOMAIN, SECRET, publish, queue_purges, run_purges
 from tests.support.commands import run, run_json
 from tests.support.front import serving
+from tests.support.local_store import wait_for
 from tests.support.raw_asgi import plain
 
 PURGED = 200, {"x-objstore-purged": "true"}, b""
@@ -186,7 +187,8 @@ def test_the_queue_and_the_history_are_bounded(attached, api, s3, bucket, monkey
     monkeypatch.setattr(purges, "HISTORY", 2)
     for keys in ("abc", "def"):
         api.post(f"buckets/{bucket}/cdn/purges", {"keys": list(keys)}, expect=202)
-    assert Purge.objects.get().scope == "bucket"
+        Purge.objects.filter(path="a").update(last_error="down")
+    assert Purge.objects.values_list("scope", "last_error").get() == ("bucket", "down")
 
     api.post(f"buckets/{bucket}/cdn/purges", {"keys": list("xyz")}, expect=202)
     run_purges()
@@ -210,6 +212,18 @@ def test_a_swift_manifest_is_served_but_not_cached(site, attached, api, s3, buck
     url = api.post("presign", {"bucket": bucket, "key": "k", "cdn": True}).json()["url"]
     answer = fill(site, attached["host"], f"/k?{urlsplit(url).query}")
     assert (answer.body, answer["x-accel-expires"]) == (b"one", "0")
+
+    elsewhere = api.new_bucket()
+    s3.put_object(Bucket=elsewhere, Key="parts/1", Body=b"not attached")
+    api.swift("PUT", f"/{bucket}/k", headers={"x-object-manifest": f"{elsewhere}/parts/"})
+    assert fill(site, attached["host"], f"/k?{urlsplit(url).query}").status == 403
+
+
+def test_changes_that_were_not_read_yet_count_as_lag(attached, operator, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"")
+    wait_for(lambda: operator.get("cdns/edge").json()["lag_s"] > 0, "the lag to show")
+    run_purges()
+    assert operator.get("cdns/edge").json()["lag_s"] == 0
 
 
 def test_other_buckets_cause_no_purges(attached, api, s3):
