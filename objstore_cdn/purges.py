@@ -77,8 +77,9 @@ def _add(attachment: Attachment, wanted: list[tuple[str, str, str]]) -> None:
         if waiting.count() + len(wanted) > MAX_BACKLOG:
             # It takes over from the oldest, so that an outage stays visible.
             oldest = waiting.order_by("due").values("due", "failures", "last_error").first()
+            place |= dict(oldest or {})
             waiting.delete()
-            Purge.objects.create(scope=Scope.BUCKET, reason="many changes", **place, **oldest or {})
+            Purge.objects.create(scope=Scope.BUCKET, reason="many changes", **place)
         else:
             Purge.objects.bulk_create(
                 Purge(scope=scope, path=path, reason=why, **place) for scope, path, why in wanted

@@ -121,6 +121,18 @@ def test_removing_waits_for_buckets_and_their_purges(attached, operator, bucket)
     assert "cdn" not in run("feed", "list")
 
 
+def test_commands_change_only_what_they_name(attached, server, bucket, tmp_path):
+    (tmp_path / "secret").write_text("\ufeff" + "a" * 40 + "\r\n")
+    run("cdn", "set", "edge", "--port", "8443", "--secret-file", str(tmp_path / "secret"))
+    assert run_json("cdn", "buckets")[0]["url"] == f"https://{bucket}.{DOMAIN}:8443/"
+    assert DOMAIN in run("cdn", "list")
+
+    run("cdn", "purge-all", "edge")
+    run_purges()
+    sent, _, mac = server.calls[0].headers["x-objstore-purge"].partition(".")
+    assert mac == sign("a" * 40, "purge", sent, "objstore")
+
+
 def test_the_origin_credential_has_no_rights_of_its_own(site, attached, api, s3, bucket):
     host, unattached = attached["host"], api.new_bucket()
     s3.put_object(Bucket=bucket, Key="k", Body=b"private")
