@@ -49,7 +49,7 @@ def cpu_s(store: LocalStore) -> float:
 
 
 def cpu_us_per_get(store: LocalStore, size: int, requests: int) -> float:
-    asyncio.run(load(store.access, size, 4 * OBJECTS))
+    asyncio.run(load(store.access, size, OBJECTS))
     before = cpu_s(store)
     asyncio.run(load(store.access, size, requests))
     return 1e6 * (cpu_s(store) - before) / requests
@@ -57,31 +57,37 @@ def cpu_us_per_get(store: LocalStore, size: int, requests: int) -> float:
 
 def measure(store: LocalStore, rounds: int, requests: int) -> None:
     asyncio.run(prepare(store.access))
+    # Mapping a level would start a scan in each turn, which otherwise runs once a day.
+    store.manage("jobs", "pause", "--family", "access_scan")
     wait_until_idle(store.home)
+    url, session = store.console()
     costs: dict[tuple[int, bool], list[float]] = {}
     is_tracking = False
     for number in range(rounds):
         # Off, on, then on, off: a drift of the machine cancels out.
         for is_wanted in (bool(number % 2), not number % 2):
             if is_wanted != is_tracking:
-                store.manage("tiering", "set" if is_wanted else "remove", "frequent")
+                method, level = "PATCH" if is_wanted else "DELETE", "tiering/levels/frequent"
+                session.request(method, f"{url}/api/v1/{level}", json={}).raise_for_status()
                 is_tracking = is_wanted
             for size in SIZES:
-                count = requests if size == SIZES[0] else requests // 4
+                count = requests if size == SIZES[0] else requests // 2
                 costs.setdefault((size, is_wanted), []).append(cpu_us_per_get(store, size, count))
     for size in SIZES:
         off, on = costs[size, False], costs[size, True]
-        extra = [100 * (one / other - 1) for one, other in zip(on, off, strict=True)]
+        base = statistics.mean(off)
+        extra = [100 * (one - other) / base for one, other in zip(on, off, strict=True)]
+        margin = 2 * statistics.stdev(extra) / rounds**0.5
         print(
-            f"{size >> 10} KiB: {statistics.median(off):.0f} us off, {statistics.median(on):.0f} us"
-            f" on; {statistics.median(extra):+.1f} % ({min(extra):+.1f} to {max(extra):+.1f})"
+            f"{size >> 10} KiB: {base:.0f} us off, {statistics.mean(on):.0f} us on;"
+            f" {statistics.mean(extra):+.1f} % with a 95 % margin of {margin:.1f} points"
         )
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=10)
-    parser.add_argument("--requests", type=int, default=10_000, help="Of 4 KiB, in each turn.")
+    parser.add_argument("--rounds", type=int, default=100)
+    parser.add_argument("--requests", type=int, default=1000, help="Of 4 KiB, in each turn.")
     options = parser.parse_args()
     with own_store() as store:
         measure(store, options.rounds, options.requests)

@@ -94,7 +94,7 @@ class TieringView(PageView):
             "title": "Tiering",
             "levels": levels,
             "is_tracking": any(level["mapped"] for level in levels),
-            "usage": self.api.get("tiering/usage"),
+            "access_usage": self.api.get("tiering/usage"),
             "reservations": self.api.get("group-reservations")["results"],
             "form": form,
         }

@@ -51,6 +51,7 @@ class AmountSerializer(Shape):
 
 class LevelAmountSerializer(AmountSerializer):
     level = Text()
+    mapped = serializers.BooleanField()
 
 
 class UnreadAmountSerializer(AmountSerializer):

@@ -6,7 +6,7 @@ from tests.browser.support import assert_accessible, confirm
 
 
 def test_a_level_is_previewed_mapped_and_unmapped(page, rest, store):
-    rest("POST", "buckets", json={"name": "tiering"})
+    rest("PUT", "buckets/tiering", json={})
     headers = {"x-amz-storage-class": "INTELLIGENT_TIERING"}
     rest("PUT", "buckets/tiering/objects/a", data=bytes(200_000), headers=headers)
 

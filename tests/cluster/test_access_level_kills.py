@@ -59,7 +59,11 @@ def test_levels_survive_a_kill_and_a_rebuild_and_read_times_start_again(store, t
 
     s3.restore_object(**WHERE, RestoreRequest={})
     assert s3.get_object(**other)["Body"].read() == CONTENT[:200_000]
-    wait_for(lambda: sql(store, "SELECT FROM object_access WHERE read_days > 0"), "the batch")
+    noticed = (
+        "SELECT FROM version v JOIN object_access a ON a.version_id = v.id WHERE key = 'other'"
+        " AND (wants_promotion OR tiering IS NULL OR tiering ? 'next_level')"
+    )
+    wait_for(lambda: sql(store, noticed), "the batch of reads")
     for job in ("promote", "transition"):
         store.manage("jobs", "run", job, "--wait")
     assert levels() == [None, None]

@@ -107,3 +107,17 @@ def test_a_drive_with_other_data_cannot_join_the_group(group, api, stranger, ope
     Drive.objects.create(id=number, node=node, uuid=new_id(), path="/used")
     assert "reserved" in operator.patch(f"drives/{number}", {"group": group}, expect=400).text
     Drive.objects.filter(id=number).delete()
+
+
+def test_reads_promote_nothing_to_a_group_that_is_nearly_full(group, owner):
+    owner.add("a")
+    owner.map("frequent", drive_group=group)
+    for free, expected in ((9, "ec-6-3"), (11, f"ec-6-3@{group}")):
+        Drive.objects.filter(group=group).update(size_bytes=100, free_bytes=free)
+        owner.wait_days(1)
+        owner.s3("GET", "a")
+        owner.settle()
+        assert owner.policies("a") == {expected}
+    owner.map("frequent", drive_group="")
+    owner.add("b")
+    assert owner.policies("b") == {"ec-6-3"}

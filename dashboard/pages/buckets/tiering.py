@@ -48,7 +48,12 @@ class BucketTieringView(RulesPage):
 
     def context(self) -> Json:
         usage = self.api.get(f"{self.resource}/intelligent-tiering/usage")
-        return super().context() | {"usage": usage}
+        unmapped = [
+            one["level"]
+            for one in usage["levels"]
+            if one["level"] in MIN_DAYS and not one["mapped"]
+        ]
+        return super().context() | {"access_usage": usage, "unmapped": unmapped}
 
     def review(self, rule: Json) -> Json:
         digest = hashlib.sha256(repr(rule).encode()).hexdigest()

@@ -59,10 +59,14 @@ def changed(
     drive_group: str | None = None,
     tier: str | None = None,
 ) -> Levels:
-    """The levels after a change, which is validated and not saved. What is not given stays."""
+    """The levels after a change, which is validated and not saved. What is not given stays.
+
+    A place replaces the present one, and an empty one removes it.
+    """
     name = level_name(name)
     level = levels.get(name) or Level(DEFAULT_DAYS.get(name))
-    if any(places := (storage_policy, drive_group, tier)):
+    places = (storage_policy, drive_group, tier)
+    if any(place is not None for place in places):
         if sum(map(bool, places)) > 1:
             raise InvalidArgument("Give only one of a storage policy, a drive group and a tier.")
         level = _placed(level.days, storage_policy, drive_group, tier)
@@ -128,7 +132,9 @@ def _placed(
         return Level(days, storage_policy=chosen.name)
     if drive_group:
         return Level(days, drive_group=groups.existing(drive_group))
-    name, known = (tier or "").strip().upper(), remote_names()
+    if not tier:
+        return Level(days)
+    name, known = tier.strip().upper(), remote_names()
     if name not in known:
         raise InvalidArgument(
             f"There is no such remote tier. Remote tiers: {', '.join(known) or 'none'}."

@@ -7,9 +7,11 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import F, Sum
 
 from buckets.access_levels import ARCHIVE_TIERS, FREQUENT, INTELLIGENT_TIERING, LEVELS
 from buckets.models import Bucket
+from buckets.values import BucketView
 from core.config import config
 from core.observability import metrics
 from objects.models import AccessSummary, ObjectAccess, Version
@@ -20,8 +22,12 @@ from objects.store import Store
 from objects.values import read_days
 from objects.values.tier_state import Tiering
 from objstore_django import statements
+from storage_nodes.models import Drive
+from storage_nodes.policy import DEFAULT_GROUP, policy
 
 PAGE_VERSIONS = 100
+# Promotions leave this share of the frequent level's drives to clients' writes.
+KEEP_FREE = 0.1
 
 _NEXT_BUCKET = """
     SELECT bucket_id FROM object_access WHERE wants_promotion AND bucket_id > %s
@@ -49,8 +55,12 @@ def claim(bucket_id: UUID) -> list[VersionName]:
     ids = list(waiting.order_by("-read_days").values_list("pk", flat=True)[:PAGE_VERSIONS])
     columns = ("key", "is_null", "size", "tiering")
     rows = Version.objects.filter(bucket_id=bucket_id).only(*columns).in_bulk(ids)
-    bucket = Bucket.objects.filter(pk=bucket_id).values_list("name", flat=True).first() or ""
-    budget, chosen, settled = budget_bytes(summary), [], []
+    bucket = Bucket.objects.filter(pk=bucket_id).first()
+    if bucket is None:
+        settle(ids)
+        return []
+    budget = budget_bytes(summary) if _has_room(BucketView.of(bucket)) else 0
+    chosen, settled = [], []
     for version_id in ids:
         row = rows.get(version_id)
         state = Tiering(**(row and row.tiering) or {})
@@ -60,7 +70,7 @@ def claim(bucket_id: UUID) -> list[VersionName]:
             settled.append(version_id)
         elif is_mistake or summary.promoted_bytes < budget:
             summary.promoted_bytes += row.size
-            chosen.append(VersionName(bucket, row.key, row.id, row.is_null))
+            chosen.append(VersionName(bucket.name, row.key, row.id, row.is_null))
         else:
             settled.append(version_id)
             metrics.access_promotions.add(("over_budget",))
@@ -79,6 +89,14 @@ def budget_bytes(summary: AccessSummary) -> int:
     settings = config().tiering
     cold_bytes = sum(summary.totals.get(level, (0, 0))[1] for level in LEVELS[1:])
     return max(settings.promote_bytes, int(cold_bytes * settings.promote_percent / 100))
+
+
+def _has_room(bucket: BucketView) -> bool:
+    group = policy(bucket.policy_for(INTELLIGENT_TIERING)).group
+    space = Drive.objects.filter(group=group, state=Drive.State.ACTIVE).aggregate(
+        size=Sum("size_bytes", default=0), free=Sum(F("free_bytes") + F("trash_bytes"), default=0)
+    )
+    return group == DEFAULT_GROUP or bool(space["free"] >= KEEP_FREE * space["size"])
 
 
 async def promote(store: Store, names: Sequence[VersionName]) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 from uuid import UUID
 
 from buckets.access_levels import LEVELS
+from buckets.models import AccessLevel
 from core import clock
 from core.observability import metrics
 from objects.models import AccessSummary
@@ -50,6 +51,7 @@ def usage(bucket_id: UUID | None = None) -> dict[str, Any]:
     """Of one bucket or of the whole store. `scanned` is the time of the oldest figures."""
     sums = {name: rest for name, *rest in statements.rows(_SUMS, bucket=bucket_id)}
     rows = AccessSummary.objects.filter(**{"bucket_id": bucket_id} if bucket_id else {})
+    mapped = set(AccessLevel.objects.values_list("name", flat=True))
     ends: Sequence[int | None] = (*BANDS[1:], None)
 
     def amount(name: str) -> dict[str, int]:
@@ -57,7 +59,7 @@ def usage(bucket_id: UUID | None = None) -> dict[str, Any]:
 
     return {
         "scanned": rows.order_by("scanned").values_list("scanned", flat=True).first(),
-        "levels": [{"level": name, **amount(name)} for name in LEVELS],
+        "levels": [{"level": name, "mapped": name in mapped, **amount(name)} for name in LEVELS],
         "unread": [
             {"from_days": start, "to_days": end, **amount(str(start))}
             for start, end in zip(BANDS, ends, strict=True)
