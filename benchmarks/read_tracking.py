@@ -6,7 +6,14 @@ gateways, nodes and PostgreSQL for each request, which other load disturbs less 
 
 import argparse
 import asyncio
+import os
 import statistics
+import time
+from importlib import import_module
+from types import SimpleNamespace
+from typing import Any
+
+import django
 
 from benchmarks import processes
 from benchmarks.client import Access, Connection, Signer, once
@@ -55,6 +62,20 @@ def cpu_us_per_get(store: LocalStore, size: int, requests: int) -> float:
     return 1e6 * (cpu_s(store) - before) / requests
 
 
+async def hook_us(calls: int = 200_000) -> float:
+    """The CPU time of all that tracking adds to a 4 KiB GET, alone and so without the noise."""
+    django.setup()
+    read: Any = import_module("objects.services.versions.read")
+    version = SimpleNamespace(storage_class="INTELLIGENT_TIERING", size=SIZES[0])
+    found = SimpleNamespace(version=version)
+    readable = read.Readable(None, "key", (found, None, version), None, None)
+    store = SimpleNamespace(reads=import_module("objects.read_tracker").ReadTracker(None))
+    began = time.process_time()
+    for _ in range(calls):
+        await readable.count_read(store)
+    return 1e6 * (time.process_time() - began) / calls
+
+
 def measure(store: LocalStore, rounds: int, requests: int) -> None:
     asyncio.run(prepare(store.access))
     # Mapping a level would start a scan in each turn, which otherwise runs once a day.
@@ -91,6 +112,9 @@ def main() -> None:
     options = parser.parse_args()
     with own_store() as store:
         measure(store, options.rounds, options.requests)
+        os.environ |= {"OBJSTORE_HOME": str(store.home), "DATABASE_URL": store.database_url}
+        os.environ["DJANGO_SETTINGS_MODULE"] = "objstore_site.settings"
+        print(f"The tracking code alone: {asyncio.run(hook_us()):.2f} us for a 4 KiB GET")
 
 
 if __name__ == "__main__":
