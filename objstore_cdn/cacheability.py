@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from buckets.configuration.access import BucketPolicy
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -29,12 +30,12 @@ NOT_SHARED = {
     # nginx.
     "x-accel-expires": "0",
 }
-SOURCE_ADDRESS = "aws:sourceip"
+_SOURCE_ADDRESS = "aws:sourceip"
 _REFERER = "aws:referer"
 # Condition keys whose values can differ between two requests of one caller for one object.
 _PER_REQUEST = frozenset(
     {
-        SOURCE_ADDRESS,
+        _SOURCE_ADDRESS,
         _REFERER,
         "aws:currenttime",
         "aws:epochtime",
@@ -70,6 +71,16 @@ def is_shareable(found: Found, client: Client, version_id: str | None = None) ->
     if version.encryption is not None and version.encryption.mode == SSE_C:
         return False
     return not conditions_of_read(found, client, version_id)
+
+
+def depends_on_address(found: Found, client: Client) -> bool:
+    """Whether the right to read the version, or a manifest's segments, may test the address."""
+    assert found.bucket is not None
+    if found.version is not None and swift_headers.is_manifest(found.version.headers):
+        policy = found.bucket.documents.get(BucketPolicy.KIND, "")
+        if _SOURCE_ADDRESS in policy.lower():
+            return True
+    return _SOURCE_ADDRESS in conditions_of_read(found, client)
 
 
 def conditions_of_read(found: Found, client: Client, version_id: str | None = None) -> set[str]:

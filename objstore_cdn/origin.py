@@ -78,14 +78,14 @@ async def authenticate(store: Store, header: str, host: str, path: str, token: s
 
 
 def response_headers(
-    fill: Fill, raw_target: str, shareable: Mapping[str, str] | None
+    fill: Fill, raw_target: str, shareable: Mapping[str, str] | None, max_ttl_s: int
 ) -> dict[str, str]:
     """The headers that direct the edge. `shareable` has the stored headers of an object that may
     be cached, and is None for every other response.
     """
     keys = tags.of_response(fill.host, fill.path)
     headers = {"surrogate-key": " ".join(keys), "cache-tag": ",".join(keys)}
-    ttl_s = 0 if shareable is None else _ttl_s(fill, raw_target, shareable)
+    ttl_s = 0 if shareable is None else min(_ttl_s(fill, raw_target, shareable), max_ttl_s)
     if shareable is None or ttl_s <= 0:
         # CloudFront reads only Cache-Control.
         is_stored = (
@@ -99,8 +99,9 @@ def response_headers(
     else:
         # No purge reaches a browser, so it keeps only what the object's owner allowed.
         control = shareable.get("cache-control", "max-age=0")
-        if fill.kind == "cloudfront" and not _LIFETIMES[0].search(control.lower()):
-            control += f", s-maxage={ttl_s}"
+        if fill.kind == "cloudfront":
+            others = [one.strip() for one in control.split(",") if "s-maxage" not in one.lower()]
+            control = ", ".join([*others, f"s-maxage={ttl_s}"])
     return headers | {
         "cache-control": control,
         "surrogate-control": f"max-age={ttl_s}",
@@ -112,7 +113,7 @@ def response_headers(
 def _ttl_s(fill: Fill, raw_target: str, stored: Mapping[str, str]) -> int:
     if fill.kind == "cloudfront" and not cloudfront.can_invalidate(raw_target, fill.path):
         return 0
-    ttl_s = min(_stored_ttl_s(stored, fill.default_ttl_s), MAX_TTL_S)
+    ttl_s = _stored_ttl_s(stored, fill.default_ttl_s)
     if fill.link is None:
         return ttl_s
     if fill.kind not in SELF_HOSTED:

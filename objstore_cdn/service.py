@@ -81,6 +81,9 @@ async def attach(
             new.save()
             if old is not None and (old.cdn, old.host, old.ttl_s) != (chosen, name, ttl_s):
                 purges.add_bucket(old, "attachment changed")
+            if old is None or (old.cdn, old.host) != (chosen, name):
+                # Copies under this name may remain from a CDN that was removed without purging.
+                purges.add_bucket(new, "attached")
             _audit(found, "bucket.cdn.attach", cdn=cdn, host=name, ttl_s=ttl_s)
             return new
 
@@ -117,13 +120,14 @@ async def purge(
         raise InvalidArgument(f"A purge names at most {MAX_PURGE_PATHS} keys and prefixes.")
     for path in (*keys, *filter(None, prefixes)):
         check_key(path)
+    paths, folders = _with_url_spellings(keys, prefixes if keys or prefixes else [""])
 
     def queue() -> None:
         with bucket_changes.changing(found) as view:
             consumer.lock()
             attachment = _attached(view)
-            purges.add_keys(attachment, dict.fromkeys(keys, "manual"))
-            purges.add_prefixes(attachment, prefixes if keys or prefixes else [""], "manual")
+            purges.add_keys(attachment, dict.fromkeys(paths, "manual"))
+            purges.add_prefixes(attachment, folders, "manual")
             _audit(found, "bucket.cdn.purge", keys=len(keys), prefixes=len(prefixes))
 
     await store.control(queue)
@@ -163,6 +167,18 @@ def describe(attachment: Attachment) -> dict[str, Any]:
         "ttl_s": attachment.ttl_s,
         "url": attachment.cdn.public_url(attachment.host) + "/",
     }
+
+
+def _with_url_spellings(
+    keys: Sequence[str], prefixes: Sequence[str]
+) -> tuple[list[str], list[str]]:
+    """Other CDNs take `/a.jpg` and `/a/*`. Those are valid keys too, so purge both meanings."""
+
+    def spellings(paths: Sequence[str]) -> list[str]:
+        return list(dict.fromkeys([*paths, *(path.removeprefix("/") for path in paths)]))
+
+    wildcards = [key.partition("*")[0] for key in keys if "*" in key]
+    return spellings(keys), spellings([*prefixes, *wildcards])
 
 
 def _find(bucket: BucketView) -> Attachment | None:

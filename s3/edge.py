@@ -12,6 +12,7 @@ from objects.metadata.found import Found, Question
 from objects.services.admission import check_standing
 from objects.store import Store
 from objstore_cdn import cacheability, links, origin
+from objstore_cdn.credentials import SELF_HOSTED
 from objstore_cdn.origin import HEADER as HEADER
 from s3.auth import judgement
 from s3.handlers import cors
@@ -29,6 +30,7 @@ _READS = {method: match(method, "object", {}, {}) for method in ("GET", "HEAD")}
 async def serve(call: Call, store: Store) -> Reply:
     query = target.parse_query(call.raw_query, lambda name: name != links.PARAMETER)
     token, path = query.get(links.PARAMETER), target.decode(call.raw_path[1:])
+    is_only_token = call.raw_query == f"{links.PARAMETER}={token}".encode()
     if token is not None:
         call.raw_query = b""  # logs must not hold a link
     header = request_headers.as_sent(call.raw_headers)[HEADER]
@@ -46,6 +48,9 @@ async def serve(call: Call, store: Store) -> Reply:
         raise MethodNotAllowed(headers=(("allow", "GET, HEAD"),))
     if any(name.lower().startswith(_S3_PARAMETERS) for name in query):
         raise InvalidRequest("A CDN serves only current versions, and takes no S3 parameters.")
+    if fill.link is not None and fill.kind in SELF_HOSTED and not is_only_token:
+        # The edge did not recognize the link, so it would serve a copy without checking it.
+        raise AccessDenied("The link's query has been changed.")
     try:
         reply = await _read(call, store, fill, found)
     except NotModified:
@@ -97,7 +102,7 @@ def _require_known_visitor(call: Call) -> None:
     """Without the visitor's address, a statement that denies some addresses would deny nobody."""
     if call.peer or call.served is None:
         return
-    if cacheability.SOURCE_ADDRESS in cacheability.conditions_of_read(call.served, call):
+    if cacheability.depends_on_address(call.served, call):
         raise AccessDenied("The policy tests the visitor's address, which this CDN does not send.")
 
 

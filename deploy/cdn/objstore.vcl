@@ -117,6 +117,10 @@ sub vcl_hash {
 sub vcl_backend_response {
     # Nothing is served after its lifetime, but it is kept to be revalidated.
     set beresp.grace = 0s;
+    # Varnish would check and decompress an object that is stored with Content-Encoding: gzip.
+    if (beresp.http.Vary !~ "(?i)accept-encoding") {
+        set beresp.filters = "";
+    }
     if (bereq.uncacheable) {
         return (deliver);
     }

@@ -72,6 +72,7 @@ async def serve(call: Call, store: Store) -> Reply:
         if rule := site.rule_for(path, error.status):
             return _follow(call, rule, path)
         if site.error_document and (page := await _readable(call, store, site.error_document)):
+            call.served = page.found
             return await pages.error_page(call, store, page, error.status)
         raise
 

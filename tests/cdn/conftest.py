@@ -4,7 +4,7 @@ import importlib
 
 import pytest
 
-from tests.rest.conftest import api, bucket, operator, other, s3, site, versioned  # noqa: F401
+from tests.rest.conftest import api, bucket, other, s3, site, versioned  # noqa: F401
 
 
 @pytest.fixture(scope="module")
@@ -12,6 +12,11 @@ def store_port(site):  # noqa: F811
     front = importlib.import_module("tests.support.front")
     with front.serving(front.to_site(site.send_s3)) as serving:
         yield serving
+
+
+@pytest.fixture(scope="module")
+def operator(site):  # noqa: F811
+    return site.new_tenant(role="operator")
 
 
 @pytest.fixture(autouse=True)

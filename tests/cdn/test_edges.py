@@ -1,5 +1,6 @@
 """The files in deploy/cdn, run by the real Varnish and nginx."""
 
+import gzip
 import re
 import shlex
 import threading
@@ -146,6 +147,33 @@ def test_odd_keys_are_cached_signed_and_purged(public):
     assert {public.get(target).body for target in targets} == {b"new"}
 
 
+def test_long_keys_and_large_headers_are_served(public):
+    key, metadata = "é" * 500, {f"name{number}": "x" * 15 for number in range(70)}
+    public.put(key, ContentDisposition="x" * 2000, Metadata=metadata)
+    for target in (f"/{quote(key)}", public.link(key)):
+        headers = public.cache(target).headers
+        served = sum(name.startswith("x-amz-meta-") for name in headers)
+        assert served + int(headers.get("x-amz-missing-meta", 0)) == len(metadata)
+
+
+def test_an_encoded_object_is_served_as_it_was_stored(public):
+    for body in (gzip.compress(b"text"), b"not gzip"):
+        public.put("k", body, ContentEncoding="gzip")
+        assert public.cache("/k", body).headers["content-encoding"] == "gzip"
+
+
+def test_copies_from_a_cdn_that_was_removed_by_force_are_purged(public, operator):
+    old = operator.get("cdns/edge").json()
+    run("cdn", "remove", "edge", "--force")
+    public.s3.delete_bucket_policy(Bucket=public.bucket)
+    again = {name: old[name] for name in ("name", "kind", "urls", "domain")}
+    run_purges()
+    operator.post("cdns", again | {"secret": SECRET}, expect=201)
+    run("cdn", "attach", public.bucket, "edge")
+    run_purges()
+    assert public.get("/k").status == 403
+
+
 def test_ranges_and_conditions_are_answered_from_the_cache(public):
     public.put("k", b"0123456789")
     for target in ("/k", public.link("k")):
@@ -170,10 +198,11 @@ def test_only_current_objects_are_served(public):
     assert {public.get("/k", method).status for method in ("PUT", "DELETE", "POST")} == {405}
 
 
-@pytest.mark.parametrize("control", ["private, max-age=60", "no-store", "no-cache", "max-age=0"])
-def test_an_object_can_opt_out_of_caching(public, control):
-    public.put("k", CacheControl=control)
-    assert not any(public.get("/k").is_hit for _ in range(2))
+def test_an_object_can_opt_out_of_caching(public):
+    for number, control in enumerate(["private, max-age=60", "no-store", "no-cache", "max-age=0"]):
+        public.put(str(number), CacheControl=control)
+        answers = [public.get(f"/{number}") for _ in range(2)]
+        assert [(one.status, one.is_hit) for one in answers] == [(200, False)] * 2, control
 
 
 def test_a_manual_purge_of_a_key_a_prefix_and_the_bucket(public):
@@ -184,6 +213,7 @@ def test_a_manual_purge_of_a_key_a_prefix_and_the_bucket(public):
         ({"keys": ["a/b/1"]}, keys[1:]),
         ({"prefixes": ["a/b/"]}, keys[2:]),
         ({"prefixes": ["a/b"]}, keys[3:]),
+        ({"keys": ["/d", "/a/b/*"]}, ["a/c"]),
         ({}, []),
     ):
         for key in keys:
@@ -208,6 +238,10 @@ def test_a_website_is_served_and_its_folders_are_purged(public):
         public.put(key, b"two")
         public.cache(target, b"two")
     assert public.get("/guide").headers["location"] == "/guide/"
+    page = b"<p>" * 1000
+    public.put("index.html", page)
+    assert gzip.decompress(public.get("/", Accept_Encoding="gzip").body) == page
+    public.cache("/", page)
 
     public.s3.delete_bucket_website(Bucket=public.bucket)
     run_purges()
@@ -294,6 +328,7 @@ def test_a_private_object_is_served_only_to_valid_links(edge, store_port, contro
         assert edge.get(tampered).status == 403
     assert edge.get(link, Host=f"another.{DOMAIN}").status == 403
     assert len(store_port.calls) == fills
+    assert edge.get(link.replace("objstore-token", "objstore%2Dtoken")).status == 403
 
 
 def test_an_expired_link_is_refused_although_the_object_is_cached(edge, monkeypatch):

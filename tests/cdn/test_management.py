@@ -34,7 +34,9 @@ def definition(server):
 @pytest.fixture
 def attached(operator, api, bucket, definition):
     operator.post("cdns", definition | {"name": "edge"}, expect=201)
-    return api.put(f"buckets/{bucket}/cdn", {"cdn": "edge"}, expect=200).json()
+    attachment = api.put(f"buckets/{bucket}/cdn", {"cdn": "edge"}, expect=200).json()
+    Purge.objects.filter(reason="attached").delete()
+    return attachment
 
 
 def as_operator(operator, api, bucket, body, expect):

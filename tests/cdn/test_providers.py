@@ -4,6 +4,7 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
+from core import config
 from jobs.step import NotYet
 from objstore_cdn.models import Purge
 from tests.cdn import providers
@@ -33,6 +34,7 @@ def provider(request, operator, api, bucket):
         cdn |= {"api_key_id": providers.KEY_ID} if mock.kind == "cloudfront" else {}
         operator.post("cdns", cdn, expect=201)
         api.put(f"buckets/{bucket}/cdn", {"cdn": "cdn", "ttl_s": 500}, expect=200)
+        Purge.objects.filter(reason="attached").delete()
         yield mock
 
 
@@ -102,26 +104,24 @@ def test_wrong_settings_are_reported(provider, api, operator, bucket, wrong, sta
 
 
 ECHO = providers.TOKEN.encode()
+OTHER_ANSWERS = [
+    (200, {}, b"<html>Welcome</html>"),
+    (200, {}, b'{"success": false, "errors": [{"message": "%s\\u0000"}]}' % ECHO),
+    (500, {}, b'{"msg": "%s"} <Message>%s</Message>' % (ECHO, ECHO)),
+    (302, {"location": "/elsewhere"}, b""),
+    None,
+]
 
 
-@pytest.mark.parametrize(
-    "answer",
-    [
-        (200, {}, b"<html>Welcome</html>"),
-        (200, {}, b'{"success": false, "errors": [{"message": "%s\\u0000"}]}' % ECHO),
-        (500, {}, b'{"msg": "%s"} <Message>%s</Message>' % (ECHO, ECHO)),
-        (302, {"location": "/elsewhere"}, b""),
-        None,
-    ],
-)
-def test_no_other_answer_counts_as_a_purge(provider, api, bucket, answer):
-    provider.front.answer = lambda call: answer
+def test_no_other_answer_counts_as_a_purge(provider, api, bucket):
     purge(api, bucket)
-    run_purges()
-    row = Purge.objects.get()
-    assert (row.state, row.failures, len(provider.front.calls)) == ("queued", 1, 1)
-    assert row.last_error
-    assert providers.TOKEN not in row.last_error
+    for count, answer in enumerate(OTHER_ANSWERS, 1):
+        provider.front.answer = lambda call, answer=answer: answer
+        run_purges()
+        row = Purge.objects.get()
+        assert (row.state, row.failures, len(provider.front.calls)) == ("queued", count, count)
+        assert row.last_error
+        assert providers.TOKEN not in row.last_error
 
 
 def test_links_are_checked_by_the_store_and_never_cached(provider, api, s3, bucket, fill):
@@ -140,6 +140,39 @@ def test_an_unknown_visitor_does_not_pass_a_deny_by_address(provider, s3, bucket
     set_policy(s3, bucket, statement(bucket), statement(bucket, "Deny", Condition=blocked))
     assert fill("/k").status == fill("/k", f"{SECRET} 192.0.2.1 https").status == 403
     assert fill("/k", f"{SECRET} 198.51.100.1 https").status == 200
+
+
+@only_cloudfront
+def test_an_unknown_visitor_gets_no_denied_error_page_or_segment(provider, api, s3, bucket, fill):
+    s3.put_object(Bucket=bucket, Key="denied/1", Body=b"one")
+    api.swift("PUT", f"/{bucket}/k", headers={"x-object-manifest": f"{bucket}/denied/"}, expect=201)
+    blocked = {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}
+    listing = statement(bucket) | {"Action": "s3:ListBucket", "Resource": f"arn:aws:s3:::{bucket}"}
+    deny = statement(bucket, "Deny", "denied/*", Condition=blocked)
+    set_policy(s3, bucket, statement(bucket), listing, deny)
+    site = {"IndexDocument": {"Suffix": "index.html"}, "ErrorDocument": {"Key": "denied/1"}}
+    s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=site)
+    for target in ("/absent", "/k"):
+        assert fill(target, f"{SECRET} 198.51.100.1 https").body == b"one"
+        assert fill(target).body != b"one"
+
+
+@only_cloudfront
+def test_a_tiered_object_is_requested_every_day(provider, s3, bucket, fill):
+    publish(s3, bucket)
+    for name, ttl_s in (("STANDARD", 999999), ("INTELLIGENT_TIERING", 86400)):
+        s3.put_object(Bucket=bucket, Key="k", StorageClass=name, CacheControl="s-maxage=999999")
+        answer = fill("/k")
+        assert answer["cache-control"] == f"s-maxage={ttl_s}"
+        assert answer["surrogate-control"] == f"max-age={ttl_s}"
+
+
+@only_cloudfront
+def test_a_fill_that_could_miss_both_purges_is_not_cached(provider, s3, bucket, fill):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"one", ACL="public-read")
+    with config.override(cdn={"repeat_after_s": 1e-6}):
+        answer = fill("/k")
+    assert (answer.body, answer["cache-control"]) == (b"one", "private, no-cache")
 
 
 @only_cloudfront
