@@ -120,6 +120,7 @@ async def _run_together(
         if dry_run:
             statuses = ["planned" if one.rows else "unchanged" for one in plans]
             return list(map(Result, items, statuses))
+        await asyncio.gather(*(one.count_read(store) for one in plans))
         outcomes = await _commit(store, plans)
         verdicts = {outcome.outcome for of_item in outcomes for outcome in of_item}
         if verdicts <= {"done"}:

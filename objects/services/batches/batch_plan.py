@@ -63,10 +63,16 @@ class Plan:
     found: Found
     copy: PlannedCopy | None = None
     delete: Row | None = None
+    source: Found | None = None
 
     @property
     def rows(self) -> list[Row]:
         return ([self.copy.row] if self.copy else []) + ([self.delete] if self.delete else [])
+
+    async def count_read(self, store: Store) -> None:
+        """Count the source of a copy as accessed, for INTELLIGENT_TIERING."""
+        if self.source and self.source.bucket and self.source.version:
+            await store.reads.record(self.source.bucket, self.source.version)
 
 
 async def plan(store: Store, who: Requester, item: Item) -> Plan:
@@ -120,7 +126,6 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         history.require_restorable(target.bucket)
         if version.is_latest:
             return Plan(target)
-    await store.reads.record(source.bucket, version)
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
@@ -130,6 +135,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
             store, source, target, key, draft, AssembledBody(store, large) if large else None
         ),
         delete,
+        source,
     )
 
 
