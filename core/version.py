@@ -1,3 +1,8 @@
 """The release that this code belongs to."""
 
 VERSION = "0.1.0"
+
+ACCESS_LEVELS = "access_levels"
+GROUP_RESERVATIONS = "group_reservations"
+# What every host must support before it is switched on. Nodes report this for their hosts.
+FEATURES = (ACCESS_LEVELS, GROUP_RESERVATIONS)

@@ -67,7 +67,8 @@ class ReadTracker:
         if (
             version.storage_class != INTELLIGENT_TIERING
             or version.size < MIN_SIZE_BYTES
-            or not bucket.access_levels
+            # A version that is left in a level still comes back after the last one is unmapped.
+            or not (bucket.access_levels or version.tiering.level)
             or version.tiering.level in ARCHIVE_TIERS
         ):
             return

@@ -29,7 +29,7 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
-from core.version import VERSION
+from core.version import FEATURES, VERSION
 from storage_nodes.formats.channel import PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
@@ -136,6 +136,7 @@ class HttpDoor:
                 "host": this_host(),
                 "drives": drives,
                 "version": VERSION,
+                "features": FEATURES,
                 "time": clock.timestamp(),
             }
         )

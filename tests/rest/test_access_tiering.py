@@ -26,9 +26,11 @@ from objstore_inventory import columns
 from objstore_inventory import scan as inventory_scan
 from objstore_inventory.configuration import Report
 from tests.rest.boto import read, refused, upload_parts
+from tests.rest.graphql import data, of_bucket
 from tests.rest.leveled import BODY, Leveled
 from tests.rest.logins import logged_in
-from tests.rest.tiered import CONTENT, collect, finish
+from tests.rest.replicating import link, run
+from tests.rest.tiered import CONTENT, collect, finish, run_pass
 from tests.support.commands import run_json
 from tests.support.raw_asgi import plain
 from tests.support.repository import REPOSITORY
@@ -142,9 +144,15 @@ def test_reads_count_on_every_api_and_other_requests_do_not(it, api, s3, site):
         )
         api.swift("GET", f"/{target}/m", expect=200)
 
-    def batch_copy(key):
+    def batch_copy(key, **options):
         item = {"bucket": bucket, "key": key, "dest_bucket": target}
-        api.post("/batch", {"operation": "copy", "operations": [item]}, expect=200)
+        api.post(
+            "/batch", {"operation": "copy", "operations": [item], "options": options}, expect=200
+        )
+
+    def graphql_copy(key):
+        source = f'sourceBucket: "{bucket}", sourceKey: "{key}"'
+        data(api, f'mutation {{ copyObject({source}, bucket: "{target}", key: "g") {{ etag }} }}')
 
     reads = {
         "s3": lambda key: it.s3("GET", key, headers={"range": "bytes=0-0"}, expect=206),
@@ -156,6 +164,10 @@ def test_reads_count_on_every_api_and_other_requests_do_not(it, api, s3, site):
         "select": select,
         "segment": through_manifest,
         "batch": batch_copy,
+        "graphql": graphql_copy,
+        "swift-copy": lambda key: api.swift(
+            "COPY", f"/{bucket}/{key}", headers={"destination": f"{target}/s"}, expect=201
+        ),
         "copy": lambda key: s3.copy_object(Bucket=target, Key="c", CopySource=f"{bucket}/{key}"),
         "part": lambda key: upload_parts(s3, target, "p", [{"CopySource": f"{bucket}/{key}"}]),
     }
@@ -173,6 +185,9 @@ def test_reads_count_on_every_api_and_other_requests_do_not(it, api, s3, site):
     api.swift("HEAD", f"/{bucket}/unread.html", expect=200)
     visit("unread.html", "HEAD")
     s3.list_objects_v2(Bucket=bucket)
+    s3.get_object_attributes(Bucket=bucket, Key="unread.html", ObjectAttributes=["ETag"])
+    of_bucket(api, bucket, 'object(key: "unread.html") { size }')
+    batch_copy("unread.html", dry_run=True)
     perform(reencode, bucket)
     it.settle()
     assert [one.key for one in it.versions if one.tiering] == ["unread.html"]
@@ -317,6 +332,50 @@ def test_objects_follow_a_level_to_its_new_place(it, operator):
     it.settle()
     assert (it.levels(), it.policies("a")) == (["archive"], {"rep-2"})
     it.s3("GET", "a", expect=403)
+
+
+def test_a_read_brings_an_object_back_after_the_last_level_is_unmapped(it):
+    it.map("infrequent", tier=it.cold)
+    it.add("a", "b")
+    it.age(31)
+    run_json("tiering", "remove", "infrequent")
+    assert it.s3("GET", "a").body == BODY
+    it.settle()
+    assert it.levels() == ["frequent", "infrequent"]
+    assert ObjectAccess.objects.get().pk == it.versions.get(key="a").id
+
+
+@pytest.mark.parametrize("remapped", [True, False])
+def test_objects_stop_waiting_for_a_dead_tier_that_their_level_has_left(it, remapped):
+    it.map("infrequent", tier=it.cold)
+    it.add("a")
+    it.wait_days(31)
+    perform(access_scan)
+    it.path.rename(it.path.with_name("unmounted"))
+    assert it.cold in run_pass("transition")
+
+    if remapped:
+        it.map("infrequent", storage_policy="ec-4-2")
+    else:
+        run_json("tiering", "remove", "infrequent")
+    it.settle()
+    assert it.versions.get().tiering == ({"level": "infrequent"} if remapped else None)
+
+
+def test_replication_sends_every_level_and_is_not_a_read(it, api, s3, versioned):
+    it.map_all()
+    it.archive_rule(prefix="archived")
+    s3.put_bucket_versioning(Bucket=it.bucket, VersioningConfiguration={"Status": "Enabled"})
+    link(api, it.bucket, (versioned, {"storage_class": INTELLIGENT_TIERING}))
+    it.add("archived", "instant")
+    it.age(101)
+    run(it.bucket)
+    it.s3("PUT", "archived?tagging", b"<Tagging><TagSet/></Tagging>")
+    run(it.bucket)
+    it.settle()
+    assert it.levels() == ["archive", "archive_instant"]
+    assert {one.replication for one in it.versions} == {"COMPLETED"}
+    assert read(s3, versioned, "archived") == read(s3, versioned, "instant") == BODY
 
 
 def test_a_scan_resumes_after_any_step_and_usage_and_inventory_show_it(it, operator, monkeypatch):

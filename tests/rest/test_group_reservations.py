@@ -22,8 +22,9 @@ def group(site):
     name = f"g{random_hex(8)}"
     node = Node.objects.create(id=new_id(), name=name, zone=Zone.objects.create(name=name))
     # Beyond the numbers that the segments in memory claim to be on.
-    number = 1000 + Drive.objects.count()
-    Drive.objects.create(id=number, node=node, uuid=node.id, path="/drive", group=name)
+    for path in ("/a", "/b"):
+        number = 1000 + Drive.objects.count()
+        Drive.objects.create(id=number, node=node, uuid=new_id(), path=path, group=name)
     return name
 
 
@@ -107,6 +108,12 @@ def test_a_drive_with_other_data_cannot_join_the_group(group, api, stranger, ope
     Drive.objects.create(id=number, node=node, uuid=new_id(), path="/used")
     assert "reserved" in operator.patch(f"drives/{number}", {"group": group}, expect=400).text
     Drive.objects.filter(id=number).delete()
+
+
+def test_a_level_is_not_mapped_to_a_group_that_is_too_small_for_a_write(group, operator):
+    Drive.objects.filter(group=group, path="/b").update(state=Drive.State.REMOVED)
+    for place in ({"storage_policy": f"rep-3@{group}"}, {"drive_group": group}):
+        assert "needs 2 drives" in operator.patch("tiering/levels/frequent", place, expect=400).text
 
 
 def test_reads_promote_nothing_to_a_group_that_is_nearly_full(group, owner):

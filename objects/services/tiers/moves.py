@@ -88,14 +88,28 @@ def target_of(bucket: BucketView, level: str) -> str:
     return (place and place.tier) or INTELLIGENT_TIERING
 
 
+def is_misdirected(bucket: BucketView, state: Tiering) -> bool:
+    """Whether a version is queued for a level that has since been unmapped or mapped elsewhere."""
+    level = state.next_level
+    if level is None or level == FREQUENT or (level == state.level and state.target == state.tier):
+        return False
+    return level not in bucket.access_levels or state.target != target_of(bucket, level)
+
+
+async def cancel(store: Store, found: Found) -> Result:
+    """Take the version out of the queue of the `transition` job."""
+    _, version = subject(found)
+    unqueued = version.tiering._replace(target=None, next_level=None)
+    return await commit(store, found, placement_of(version)._replace(tiering=unqueued), None)
+
+
 async def _change_level(store: Store, found: Found, level: str) -> Result:
     """Move an INTELLIGENT_TIERING version to a level, or to where its own level is now."""
     bucket, version = subject(found)
     state, present = version.tiering, version.tiering.level or FREQUENT
     assert state.target is not None
     if not await _is_still_wanted(store, found, level):
-        unqueued = state._replace(target=None, next_level=None)
-        return await commit(store, found, placement_of(version)._replace(tiering=unqueued), None)
+        return await cancel(store, found)
     event = "archived" if level in ARCHIVE_TIERS and level != present else None
     policy = bucket.policy_for(INTELLIGENT_TIERING, level)
     if state.target == INTELLIGENT_TIERING:
@@ -121,11 +135,9 @@ async def _is_still_wanted(store: Store, found: Found, level: str) -> bool:
     bucket, version = subject(found)
     state, key = version.tiering, found.question.key
     assert key is not None
-    if level == FREQUENT or (level == state.level and state.target == state.tier):
-        return True
-    if level not in bucket.access_levels or state.target != target_of(bucket, level):
+    if is_misdirected(bucket, state):
         return False
-    if level == state.level:
+    if level in (FREQUENT, state.level):
         return True
     idle_days = await store.control(last_read.idle_days, version.id)
     due = last_read.level_due(bucket, key, version.tags, idle_days)

@@ -6,9 +6,10 @@ from django.db import transaction
 
 from buckets.models import Bucket
 from core.errors import InvalidArgument, NoSuchEntity, OperationAborted
+from core.version import GROUP_RESERVATIONS
 from objects.services.tiers.control import invalidate_buckets
 from objstore_django import statements
-from storage_nodes.cluster import default_policy, groups
+from storage_nodes.cluster import default_policy, groups, upgrades
 from storage_nodes.models import GroupReservation
 from storage_nodes.policy import DEFAULT_GROUP, group_name, policy
 from tenants import audit
@@ -43,6 +44,7 @@ def reserve(text: str, tenant: Tenant, *, actor: str) -> dict[str, str]:
     if group in (DEFAULT_GROUP, policy(default_policy.current()).group):
         raise InvalidArgument(f"The group {group} holds every tenant's data by default.")
     groups.require_open_to(group, tenant.id)
+    upgrades.require_on_all_hosts(GROUP_RESERVATIONS, "writes any tenant's data to the group")
     _require_unused(group, tenant)
     with transaction.atomic():
         invalidate_buckets()

@@ -49,7 +49,7 @@ def _scan_bucket(row: Bucket, state: dict[str, Any]) -> Iterator[None]:
         bucket = bucket or BucketView.of(row)
         if bucket.access_levels:
             scan.start_tracking(bucket.id, entries)
-            blocking.call(scan.queue_moves, bucket, entries)
+        blocking.call(scan.queue_moves, bucket, entries)
         report.count(within["totals"], entries)
         within["position"] = position
         state["done"] += len(entries)

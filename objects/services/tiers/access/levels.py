@@ -21,13 +21,15 @@ from buckets.access_levels import (
 )
 from buckets.models import AccessLevel, StorageClass
 from core.errors import InvalidArgument, InvalidRequest, NoSuchEntity
+from core.version import ACCESS_LEVELS
+from core.wording import counted
 from jobs.catalogue import ACCESS_SCAN
 from jobs.enqueue import enqueue
 from objects.services.tiers.control import invalidate_buckets
 from objects.tiers.registered import remote_names
 from objstore_django import statements
-from storage_nodes.cluster import groups
-from storage_nodes.policy import policy
+from storage_nodes.cluster import default_policy, groups, upgrades
+from storage_nodes.policy import StoragePolicy, policy
 from tenants import audit
 
 MAX_DAYS = 3650
@@ -92,10 +94,15 @@ def changed(
     return result
 
 
-@transaction.atomic
 def put(name: str, *, actor: str, **given: Any) -> dict[str, Any]:
     """Map a level or change it. The first one starts the tracking of reads."""
     name = level_name(name)
+    upgrades.require_on_all_hosts(ACCESS_LEVELS, "cannot read objects that have a level")
+    return _save(name, given, actor)
+
+
+@transaction.atomic
+def _save(name: str, given: dict[str, Any], actor: str) -> dict[str, Any]:
     invalidate_buckets()
     if StorageClass.objects.filter(name=INTELLIGENT_TIERING).exclude(backend="").exists():
         raise InvalidRequest(
@@ -120,7 +127,11 @@ def remove(name: str, *, actor: str) -> None:
     invalidate_buckets()
     if not AccessLevel.objects.filter(name=name).delete()[0]:
         raise NoSuchEntity(f"The level {name} is not mapped.")
+    if not mapped():
+        # Tracking ends, so usage and previews must not take these records for unread days.
+        statements.changed("TRUNCATE object_access")
     audit.record(actor, "access_level.remove", name)
+    enqueue(ACCESS_SCAN)
 
 
 def _placed(
@@ -128,10 +139,12 @@ def _placed(
 ) -> Level:
     if storage_policy:
         chosen = policy(storage_policy.strip().lower())
-        groups.existing(chosen.group)
+        _require_drives(chosen)
         return Level(days, storage_policy=chosen.name)
     if drive_group:
-        return Level(days, drive_group=groups.existing(drive_group))
+        chosen = policy(default_policy.current()).in_group(groups.existing(drive_group))
+        _require_drives(chosen)
+        return Level(days, drive_group=chosen.group)
     if not tier:
         return Level(days)
     name, known = tier.strip().upper(), remote_names()
@@ -140,3 +153,13 @@ def _placed(
             f"There is no such remote tier. Remote tiers: {', '.join(known) or 'none'}."
         )
     return Level(days, tier=name)
+
+
+def _require_drives(chosen: StoragePolicy) -> None:
+    """A level that cannot be written would fail every upload of the class, or every move."""
+    count = groups.size(groups.existing(chosen.group))
+    if 0 < count < chosen.copies_fast:
+        raise InvalidArgument(
+            f"{chosen.name} needs {counted(chosen.copies_fast, 'drive')} for a write, but the group"
+            f" {chosen.group} has only {count}. Add drives first."
+        )

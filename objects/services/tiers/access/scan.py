@@ -88,7 +88,8 @@ def pages(bucket_id: UUID, after: Position | None = None) -> Iterator[tuple[list
 
 def destination(bucket: BucketView, entry: Entry, *, in_days: int = 0) -> str | None:
     """The level to queue the version for, if any. It is the present one if that was remapped."""
-    if not entry.is_tracked or entry.tiering.target is not None:
+    is_queued = entry.tiering.target is not None and not moves.is_misdirected(bucket, entry.tiering)
+    if not entry.is_tracked or is_queued:
         return None
     idle = read_days.idle_days(entry.last_read) + in_days
     due = last_read.level_due(bucket, entry.key, entry.tags, idle)
@@ -115,16 +116,27 @@ def start_tracking(bucket_id: UUID, entries: Sequence[Entry]) -> None:
 
 
 async def queue_moves(store: Store, bucket: BucketView, entries: Sequence[Entry]) -> int:
-    """Queue the versions that are due; how many. Each move checks the last read again."""
+    """Queue the versions that are due; how many. Each move checks the last read again.
 
-    async def queue(entry: Entry, level: str) -> bool:
+    Moves to a level's former place are replaced or cancelled here, because the `transition` job
+    never reaches them if that is a tier which is down.
+    """
+
+    async def queue(entry: Entry, level: str | None) -> bool:
         name = queueing.VersionName(bucket.name, entry.key, entry.id, entry.is_null)
         found = await queueing.look_up(store, name)
         if found is None or moves.subject(found)[1].tiering != entry.tiering:
             return False
+        if level is None:
+            await moves.cancel(store, found)
+            return False
         return await queueing.queue(store, found, level)
 
-    due = [(one, level) for one in entries if (level := destination(bucket, one))]
+    due = [
+        (one, level)
+        for one in entries
+        if (level := destination(bucket, one)) or moves.is_misdirected(bucket, one.tiering)
+    ]
     queued = 0
     for start in range(0, len(due), _AT_ONCE):
         queued += sum(await asyncio.gather(*(queue(*one) for one in due[start : start + _AT_ONCE])))

@@ -1,0 +1,43 @@
+"""Refusing a feature while a host still runs a release that lacks it."""
+
+from __future__ import annotations
+
+import asyncio
+
+from core.config import config
+from core.errors import OperationAborted, StoreError
+from storage_nodes.models import Node
+from storage_nodes.node.keyfile import load
+from storage_nodes.stores.http import HttpNode
+
+_TIMEOUT_S = 5.0
+
+
+def require_on_all_hosts(feature: str, consequence: str) -> None:
+    """`OperationAborted` if a node does not report the feature. Call it outside a transaction.
+
+    A node that does not answer passes, so that a lost host does not block the operator.
+    """
+    running = Node.objects.filter(state=Node.State.UP, last_seen__isnull=False).order_by("name")
+    nodes = list(running.values_list("name", "address"))
+    if not nodes:
+        return
+    secret = load(config().nodes.key_file).secret
+
+    async def lacks_it(name: str, address: str) -> bool:
+        client = HttpNode(address, secret=secret, timeout_s=_TIMEOUT_S)
+        try:
+            return feature not in (await client.drives(name)).get("features", ())
+        except StoreError:
+            return False
+        finally:
+            await client.close()
+
+    async def ask_all() -> list[bool]:
+        return await asyncio.gather(*(lacks_it(*node) for node in nodes))
+
+    answers = zip(nodes, asyncio.run(ask_all()), strict=True)
+    if outdated := [name for (name, _), is_outdated in answers if is_outdated]:
+        raise OperationAborted(
+            f"Upgrade {', '.join(outdated)} first: an earlier release {consequence}."
+        )

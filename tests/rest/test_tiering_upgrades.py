@@ -1,0 +1,62 @@
+"""Levels and reservations wait until every host runs a release that knows them."""
+
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from buckets.models import AccessLevel
+from core import clock
+from core.config import override
+from core.names import new_id
+from core.version import FEATURES
+from storage_nodes.models import Drive, GroupReservation, Node, Zone
+from storage_nodes.node.keyfile import load_or_create
+
+
+@pytest.fixture
+def host(site, tmp_path):
+    """A node that answers `GET /drives` as the previous release does."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(json.dumps(self.server.answer).encode())
+
+    load_or_create(key_file := tmp_path / "node.key")
+    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    with server, override(nodes={"key_file": key_file}):
+        server.answer = {"node": "rack-2", "drives": [], "version": "0.1.0"}
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        node = Node.objects.create(
+            id=new_id(),
+            name="rack-2",
+            zone=Zone.objects.create(name="z"),
+            address=f"http://127.0.0.1:{server.server_port}",
+            last_seen=clock.now(),
+        )
+        Drive.objects.create(id=1000, node=node, uuid=node.id, path="/drive", group="fast")
+        yield server
+        server.shutdown()
+
+
+def test_an_earlier_release_blocks_levels_and_reservations_and_a_lost_host_does_not(
+    host, api, operator
+):
+    def switch_on(expect):
+        return [
+            operator.patch("tiering/levels/infrequent", {"storage_policy": "rep-2"}, expect=expect),
+            operator.put("group-reservations/fast", {"tenant": api.tenant.name}, expect=expect),
+        ]
+
+    assert all("Upgrade rack-2 first" in answer.text for answer in switch_on(409))
+    assert not AccessLevel.objects.exists()
+    assert not GroupReservation.objects.exists()
+
+    host.answer["features"] = FEATURES
+    switch_on(200)
+    host.shutdown()
+    host.server_close()
+    switch_on(200)
