@@ -40,7 +40,7 @@ $(VENV)/.installed-dev: $(STAMP) requirements/dev.txt
 run: venv ## Start the whole store on this machine (Ctrl-C stops it, a second run resumes it)
 	@exec $(PYTHON) -m objstore_site.local $(ARGS)
 
-run-regions: venv ## Start two stores that replicate the bucket `shared` to each other
+run-regions: venv ## Start two stores that replicate the bucket `shared`; with ARGS=--joined, two cells
 	@exec $(PYTHON) -m objstore_site.local.regions $(ARGS)
 
 run-cluster: venv ## Start a highly available cluster of three hosts on loopback addresses
@@ -67,7 +67,7 @@ test-quick: venv ## The unit and architecture tests, without start-up, rebuild a
 
 test-extended: venv ## Slow variants and controls of the whole-store tests, which `make test` leaves out
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/cells
 
 lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .
@@ -97,9 +97,9 @@ clients: $(VENV)/.installed-clients ## Test real clients, including rclone, rest
 	-@$(PYTHON) -m tests.clients.installed aws-sdk-js rclone restic
 	CLIENTS=$(CLIENTS) $(PYTHON) -m pytest --timeout 900 -rs -m "not chaos" $(ARGS) tests/clients
 
-conformance: venv ## Run a public S3 suite against a temporary store: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"]
+conformance: venv ## Run a public S3 suite against a temporary store: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"] [FORWARDED=1]
 	@[ -n "$(SUITE)" ] && [ -n "$(KIT)" ] || { echo "make conformance SUITE=<bare git directory of the suite> KIT=<directory of run_s3tests.sh> [ARGS=\"-g copy -n 2\"]" >&2; exit 2; }
-	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)"
+	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)" $(if $(FORWARDED),--forwarded)
 
 swift-conformance: venv ## Run Swift's functional tests against a temporary store: SUITE=<checkout of openstack/swift> [ARGS="-k Slo"]
 	@[ -f "$(SUITE)/test/functional/tests.py" ] || { echo "make swift-conformance SUITE=<checkout of openstack/swift> [ARGS=\"-k Slo\"]" >&2; exit 2; }

@@ -126,13 +126,21 @@ services:
       OBJSTORE_SWIFT_PORT: "8080"
     ports: ["127.0.0.1:${OBJSTORE_SWIFT_PORT:-8080}:8080"]
 
+  # Off unless you run: docker compose --profile cell up
+  cell:
+    <<: *store
+    profiles: [cell]
+    depends_on: *after-journal
+    command: ["python", "-m", "objstore_site.serve", "cell", "--with-metrics"]
+    ports: ["127.0.0.1:${OBJSTORE_NAMESPACE_PORT:-9007}:9007"]
+
   console:
     <<: *store
     depends_on: *after-journal
     command: ["python", "-m", "objstore_site.serve", "console", "--with-metrics"]
     environment:
       <<: *environment
-      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal${OBJSTORE_SWIFT_PORT:+,swift}
+      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal${OBJSTORE_SWIFT_PORT:+,swift}${OBJSTORE_NAMESPACE_PORT:+,cell}
     ports: ["127.0.0.1:${OBJSTORE_CONSOLE_PORT:-9001}:9001"]
 
   dispatcher:

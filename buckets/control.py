@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import IntegrityError, connection, transaction
 from django.db.models.functions import Now
 
-from buckets import principals
+from buckets import directory, principals
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.acl import Acl
 from buckets.configuration.container import ContainerAcl
@@ -91,6 +91,8 @@ def create(
                 **settings,
             )
             _check_number(tenant_id)
+            if (namespace := directory.joined()) is not None:
+                namespace.bucket_created(bucket)
             BucketDocument.objects.bulk_create(
                 BucketDocument(bucket=bucket, kind=kind, body=body)
                 for kind, body in documents.items()
@@ -110,6 +112,8 @@ def delete(bucket_id: UUID, *, actor: str = "") -> None:
     with locked(bucket_id) as bucket:
         if not _is_empty(bucket_id):
             raise BucketNotEmpty(bucket_name=bucket.name)
+        if (namespace := directory.joined()) is not None:
+            namespace.bucket_deleting(bucket)
         try:
             with transaction.atomic():
                 bucket.delete()
@@ -136,6 +140,8 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
                 "Remove the bucket's replication rules before suspending versioning.",
                 bucket_name=bucket.name,
             )
+        if status != ENABLED and (namespace := directory.joined()) is not None:
+            namespace.versioning_suspending(bucket)
         if bucket.versioning != status:
             bucket.versioning = status
             bucket.save(update_fields=["versioning"])
@@ -256,7 +262,7 @@ def get(name: str) -> BucketView:
 
 def list_for(tenant_id: UUID, prefix: str, after: str, limit: int) -> list[BucketEntry]:
     """A tenant's buckets by name: at most `limit`, those beginning with `prefix`, past `after`."""
-    found = Bucket.objects.filter(tenant_id=tenant_id).order_by("name")
+    found = directory.listed().filter(tenant_id=tenant_id).order_by("name")
     if prefix:
         found = found.filter(name__startswith=prefix)
     if after:
@@ -268,8 +274,11 @@ def list_for(tenant_id: UUID, prefix: str, after: str, limit: int) -> list[Bucke
 
 
 @contextmanager
-def locked(bucket_id: UUID) -> Iterator[Bucket]:
-    """The row, in a transaction that holds the bucket's lock exclusively; the lock comes first."""
+def locked(bucket_id: UUID, *, in_any_role: bool = False) -> Iterator[Bucket]:
+    """The row, in a transaction that holds the bucket's lock exclusively; the lock comes first.
+
+    In a namespace, only a writable home may be changed, unless `in_any_role` is set.
+    """
     with transaction.atomic():
         with connection.cursor() as cursor:
             cursor.execute(
@@ -279,12 +288,21 @@ def locked(bucket_id: UUID) -> Iterator[Bucket]:
         bucket = Bucket.objects.filter(pk=bucket_id).first()
         if bucket is None:
             raise NoSuchBucket()
+        if not in_any_role and bucket.documents.filter(kind=directory.ROLE).exists():
+            raise directory.unavailable(bucket.name)
         yield bucket
+
+
+def storage_columns(tenant_id: UUID, storage_policy: str) -> dict[str, object]:
+    """How this cell would store a bucket of that policy; `InvalidArgument` if it cannot."""
+    if own := _own_policy(storage_policy):
+        groups.require_open_to(policy(own).group, tenant_id)
+    return {"storage_policy": own or _default_for(tenant_id), "follows_default": not own}
 
 
 def _container_name_if_taken(tenant_id: UUID, name: str) -> str | None:
     """Another name in the Swift API, if one of the tenant's containers has the bucket's name."""
-    is_taken = Bucket.objects.filter(tenant_id=tenant_id, container_name=name).exists()
+    is_taken = directory.listed().filter(tenant_id=tenant_id, container_name=name).exists()
     return f"{name}_{random_hex(8)}" if is_taken else None
 
 
@@ -308,6 +326,8 @@ def _existing(
     tenant_id: UUID, name: str, settings: Mapping[str, object], documents: Mapping[str, str]
 ) -> BucketView:
     view = BucketView.of(_fetch(name=name))
+    if view.role in directory.COPIES:
+        raise directory.unavailable(name)
     if view.tenant_id != tenant_id:
         raise BucketAlreadyExists(bucket_name=name)
     same = all(getattr(view, setting) == wanted for setting, wanted in settings.items()) and all(

@@ -124,7 +124,7 @@ def follow(bucket_id: UUID, drives: Sequence[DriveView]) -> bool:
     It keeps it if an operator's default protects less. So it does if its tenant is pinned to a
     drive group, unless the default protects more there: the default was made for other drives.
     """
-    with control.locked(bucket_id) as bucket:
+    with control.locked(bucket_id, in_any_role=True) as bucket:
         new = policy(stored.current())
         if not (bucket.follows_default and _may_follow(bucket, new, drives)):
             return False

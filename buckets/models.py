@@ -25,6 +25,7 @@ DOCUMENT_KINDS = (
     "accelerate",
     "acl",
     "analytics",
+    "cell_role",
     "container_acl",
     "container_metadata",
     "cors",
@@ -241,6 +242,48 @@ class AccessLevel(models.Model):
 
     class Meta:
         db_table = "access_level"
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class NamespaceEntry(models.Model):
+    """A bucket of the namespace, in whichever cell. Only the directory changes these rows."""
+
+    class State(models.TextChoices):
+        CREATING = "creating"
+        ACTIVE = "active"
+        DELETING = "deleting"
+
+    name = models.TextField(primary_key=True, db_collation="C")
+    id = models.UUIDField(db_index=True)
+    tenant = models.ForeignKey(
+        Tenant, on_delete=models.PROTECT, db_constraint=False, db_index=False, related_name="+"
+    )
+    container_name = models.TextField(null=True, blank=True, db_collation="C")
+    region = models.TextField()
+    created = models.DateTimeField()
+    cell = models.TextField(help_text="Its home.")
+    standby = models.TextField(blank=True, default="", help_text="A cell with a complete copy.")
+    failed_from = models.TextField(blank=True, default="", help_text="Its home before a failover.")
+    epoch = models.BigIntegerField(default=0, help_text="Raised by each change of home.")
+    state = models.TextField(choices=State.choices)
+    changed = models.DateTimeField(db_default=Now(), help_text="When its state last changed.")
+
+    class Meta:
+        db_table = "namespace_bucket"
+        verbose_name = "namespace bucket"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["tenant", "container_name"],
+                condition=Q(container_name__isnull=False),
+                name="namespace_bucket_container",
+            )
+        ]
+        indexes = [
+            models.Index(fields=["tenant", "name"], name="namespace_bucket_of_tenant"),
+            models.Index(fields=["cell"], name="namespace_bucket_of_cell"),
+        ]
 
     def __str__(self) -> str:
         return self.name

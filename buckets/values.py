@@ -52,12 +52,15 @@ class BucketView:
     access_levels: Levels = field(default_factory=dict)
     closed_groups: frozenset[str] = frozenset()  # reserved for other tenants
     configuration: BucketConfiguration = field(init=False, compare=False, repr=False)
+    # In a namespace, one of the roles in `buckets.directory`. A writable home has none.
+    role: str = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
         parsed = BucketConfiguration(
             self.name, self.canonical_id, self.documents, self.legacy_acls, self.storage_classes
         )
         object.__setattr__(self, "configuration", parsed)
+        object.__setattr__(self, "role", self.documents.get("cell_role", ""))
 
     def storage_class(self, name: str) -> ClassView:
         """A class that has been removed behaves like STANDARD."""

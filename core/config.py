@@ -99,6 +99,15 @@ class Swift:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Namespace:
+    """Only for a store that has joined a namespace. Other cells reach it on its cell port."""
+    port: int | None = setting("", "The cell port. Defaults to the S3 port plus 7.", kind=text.optional_port)
+    host: str = setting("", "Address it listens on. Defaults to `s3.host`.")
+    workers: int = setting("1", "Processes that serve the requests of other cells.", kind=text.positive)
+    max_isolation_s: float = setting("0", "A cell that has not reached the directory for this long refuses all requests. With 0 it keeps serving with the identities that it has.", kind=text.number)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Console:
     """The console port: the REST API and the Django admin."""
     host: str = setting("127.0.0.1", "Address the console listens on.")
@@ -367,6 +376,7 @@ class Config:
     redis: Redis
     s3: S3
     swift: Swift
+    namespace: Namespace
     console: Console
     graphql: Graphql
     oidc: Oidc
@@ -395,6 +405,10 @@ class Config:
     proof: Proof
     # The variable names of the settings that the user gave, in any way.
     explicit: frozenset[str] = field(default=frozenset(), compare=False)
+
+    @property
+    def cell_port(self) -> int:
+        return self.namespace.port or self.s3.port + 7
 
     @classmethod
     def from_env(cls, env: Mapping[str, str]) -> Config:

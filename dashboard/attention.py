@@ -21,6 +21,8 @@ from objstore_backup import status as backup_status
 from objstore_cdn import purges as cdn_purges
 from objstore_django import statements
 from objstore_events.models import Delivery
+from objstore_namespace import membership
+from objstore_namespace import status as namespace_status
 from replication.models import Link
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
@@ -54,7 +56,7 @@ def health(forecast: capacity.Forecast | None) -> Health:
     measured = survey.latest()
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
     service = availability.current()
-    findings += [*_service(service), *_backups(), *_journal(), *_tiers()]
+    findings += [*_service(service), *_backups(), *_journal(), *_cells(), *_tiers()]
     findings.sort(key=lambda finding: not finding.critical)
     if findings and findings[0].critical:
         return Health("danger", "The store needs your attention now.", findings)
@@ -167,6 +169,12 @@ def _journal() -> Iterator[Finding]:
         yield Finding(text, "See its job", url, True)
     elif spare["nodes"] == 0 and exposure.host_count() > 1:
         yield Finding("Part of the journal is on one node only.", "See its job", url)
+
+
+def _cells() -> Iterator[Finding]:
+    if (here := membership.load()) is not None:
+        for text in namespace_status.problems(here):
+            yield Finding(text, "See the cells", "/ui/cells/")
 
 
 def _tiers() -> Iterator[Finding]:

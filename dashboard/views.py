@@ -37,6 +37,7 @@ _NAVIGATION = (
     ("buckets", "Buckets", "/ui/buckets/", "database", Role.TENANT_USER),
     ("jobs", "Jobs", "/ui/jobs/", "list-checks", Role.OPERATOR),
     ("cluster", "Cluster", "/ui/cluster/", "server", Role.OPERATOR),
+    ("cells", "Cells", "/ui/cells/", "network", Role.OPERATOR),
     ("tiering", "Tiering", "/ui/tiering/", "layers", Role.OPERATOR),
     ("access", "Access", "/ui/access/", "key-round", Role.TENANT_USER),
     ("encryption", "Encryption", "/ui/encryption/", "lock", Role.TENANT_ADMIN),

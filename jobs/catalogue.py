@@ -268,6 +268,16 @@ IMPORT = Family(
     subject="import",
     external=True,
 )
+MIRROR = Family(
+    name="mirror",
+    does="Moves a bucket to another cell, or brings its standby up to date.",
+    subject="mirror",
+    # A move that is killed during its switch keeps the bucket closed for this long.
+    lease_s=10.0,
+    backoff_max_s=20.0,
+    slice_s=10.0,
+    external=True,
+)
 USAGE = Family(
     name="usage",
     does="Aggregates usage deltas into bucket totals.",

@@ -15,8 +15,10 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
+from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.db import OperationalError, ProgrammingError
+from django.utils.module_loading import import_string
 from psycopg.errors import UndefinedFunction, UndefinedTable
 
 from core.errors import StoreError
@@ -57,7 +59,7 @@ class NounCommand(BaseCommand):
         noun = type(self).__module__.rpartition(".")[2]
         try:
             with acting_as(command_context(f"{noun} {options['verb']}")):
-                answer = options["does"](options)
+                output = import_string(settings.COMMAND_RUNNER)(self, noun, options)
         except StoreError as why:
             raise CommandError(why.message) from None
         except UnicodeEncodeError:
@@ -68,7 +70,23 @@ class NounCommand(BaseCommand):
             if not isinstance(why.__cause__, UndefinedTable | UndefinedFunction):
                 raise
             raise CommandError("The database is not prepared. Run `objstore migrate`.") from None
-        self.stdout.write(to_json(answer) if options["json"] else to_text(answer))
+        self.stdout.write(output)
+
+    def output_of(self, options: Options) -> str:
+        """Run the verb in this process."""
+        answer = options["does"](options)
+        return to_json(answer) if options["json"] else to_text(answer)
+
+    def parser_of(self, verb: str) -> ArgumentParser:
+        """The parser of a verb that has been declared."""
+        parser: ArgumentParser = self._verbs.choices[verb]
+        return parser
+
+    def verb_named(self, verb: str) -> Verb:
+        """For options that were parsed in another process."""
+        self.create_parser("objstore", "")
+        does: Verb = self.parser_of(verb).get_default("does")
+        return does
 
 
 def command_context(operation: str) -> RequestContext:

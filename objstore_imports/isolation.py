@@ -18,7 +18,8 @@ PACKAGES = frozenset(
     {
         "activity", "buckets", "core", "dashboard", "jobs", "journal", "kms", "objects",
         "objstore_backup", "objstore_cdn", "objstore_django", "objstore_events", "objstore_imports",
-        "objstore_graphql", "objstore_inventory", "objstore_select", "objstore_site",
+        "objstore_graphql", "objstore_inventory", "objstore_namespace",
+        "objstore_select", "objstore_site",
         "objstore_swift", "replication", "rest", "s3", "storage_nodes", "tenants", "workers",
     }
 )  # fmt: skip

@@ -45,6 +45,7 @@ INSTALLED_APPS = [
     "tenants",
     "storage_nodes",
     "kms",
+    "objstore_namespace",  # before buckets, whose command it extends
     "buckets",
     "objects",
     "journal",
@@ -59,11 +60,15 @@ INSTALLED_APPS = [
 
 POSTGRES_INSTALLATION = "objstore_site.backups.installation.LocalInstallation"
 CLUSTER_MEMBERS = "objstore_site.ha.overview.current"
+NAMESPACE_DIRECTORY = "objstore_namespace.directory.claims"
+NAMESPACE_OBJECTS = "objstore_namespace.remote_objects"
+COMMAND_RUNNER = "objstore_namespace.commands.run"
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "dashboard.middleware.SecurityHeaders",
     "django.contrib.sessions.middleware.SessionMiddleware",
+    "objstore_site.console.cells.Routing",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
@@ -73,6 +78,7 @@ MIDDLEWARE = [
     "objstore_site.console.second_factor.RequireEnrolment",
     "objstore_site.console.attribution.RequestContextMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
+    "objstore_site.console.cells.Propagation",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "axes.middleware.AxesMiddleware",
     "objstore_site.console.questions.Unanswered",

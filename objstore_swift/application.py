@@ -12,6 +12,10 @@ from core.io.incoming import Receive
 from core.observability import logs, metrics
 from core.observability.request_log import AccessLog
 from objects.store import Store
+from objstore_namespace import membership
+from objstore_namespace.front import Front
+from objstore_namespace.routing import router_of
+from objstore_swift.cells import SwiftRouting
 from objstore_swift.gateway import Gateway, Scope, Send
 from tenants.keyring import keyring
 
@@ -28,12 +32,18 @@ class Application:
         wants_log = settings.s3.access_log and settings.logs.level in ("debug", "info")
         self._log = AccessLog() if wants_log else None
         self._gateway = Gateway(settings, self._store, self._log)
+        router = router_of(self._store)
+        self._front = Front(self._gateway.serve, SwiftRouting(), router)
+        await router.refresh()
         self._tasks = [
+            asyncio.create_task(router.keep_fresh()),
             asyncio.create_task(self._keep_writing_metrics()),
             asyncio.create_task(self._gateway.activity.run(self._save_activity)),
         ]
 
     def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
+        if (here := membership.current) is not None:
+            return self._front.serve(here, scope, receive, send)
         return self._gateway.serve(scope, receive, send)
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
+from importlib import import_module
 from io import BytesIO
 from typing import Any
 
@@ -16,12 +17,13 @@ from django.utils.http import urlencode
 
 from core.names import new_id
 from core.request_context import RequestContext, acting_as
+from objstore_namespace import membership
 from rest.router import PREFIX
 from rest.views import TENANT_HEADER, TLS_VERSION, ApiView
 from tenants.roles import Identity
 
 # What policy conditions and absolute URLs depend on.
-_INHERITED = (
+INHERITED = (
     "REMOTE_ADDR",
     "SERVER_NAME",
     "SERVER_PORT",
@@ -85,6 +87,24 @@ class Api:
         headers: Mapping[str, str | None] | None = None,
     ) -> Any:
         """Like `send`, given the view and its path's parameters, which may hold any text."""
+        if (here := membership.current) is None:
+            return self.call_here(resource, method, arguments, body, query=query, headers=headers)
+        # By name, because the other cell answers through this module.
+        remote_calls = import_module("rest.remote_calls")
+        options = {"query": query, "headers": headers}
+        return remote_calls.call(here, self, resource, method, arguments, body, options)
+
+    def call_here(
+        self,
+        resource: type[ApiView],
+        method: str,
+        arguments: Mapping[str, Any],
+        body: Any = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str | None] | None = None,
+    ) -> Any:
+        """`call` in this cell of a namespace, whichever one holds the bucket."""
         inner = self._request(method, body, query or {}, headers or {})
         view: Any = resource()
         view.setup(inner, **arguments)
@@ -113,7 +133,7 @@ class Api:
     ) -> HttpRequest:
         content = b"" if body is None else json.dumps(body, cls=DjangoJSONEncoder).encode()
         given = {name: value for name, value in query.items() if value is not None}
-        environ = {name: value for name, value in self.request.META.items() if name in _INHERITED}
+        environ = {name: value for name, value in self.request.META.items() if name in INHERITED}
         for name, value in {**headers, TENANT_HEADER: self.tenant}.items():
             if value is not None:
                 environ["HTTP_" + name.upper().replace("-", "_")] = value

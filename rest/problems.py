@@ -50,9 +50,9 @@ def response_for(error: Exception) -> HttpResponse:
         return problem(400, "ValidationError", detail, errors=fields)
     if isinstance(error, APIException):
         return problem(error.status_code, type(error).__name__, str(error.detail))
-    known = _as_store_error(error)
+    known = as_store_error(error)
     shown = known.public
-    if shown.status >= 500 and not isinstance(known, errors.RateLimited):
+    if shown.status >= 500 and not isinstance(known, errors.RateLimited | errors.CellUnavailable):
         log.error("REST request failed", exc_info=error)
     detail = known.message if shown is type(known) else shown.says
     if shown is errors.NotModified:
@@ -71,11 +71,11 @@ def status_and_code(error: Exception) -> tuple[int, str]:
     """Those of `response_for`, which also logs the error."""
     if isinstance(error, APIException):
         return error.status_code, type(error).__name__
-    shown = _as_store_error(error).public
+    shown = as_store_error(error).public
     return shown.status, shown.code
 
 
-def _as_store_error(error: Exception) -> errors.StoreError:
+def as_store_error(error: Exception) -> errors.StoreError:
     if isinstance(error, errors.StoreError):
         return error
     if isinstance(error, Http404 | ObjectDoesNotExist):

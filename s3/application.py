@@ -18,6 +18,10 @@ from core.observability import metrics
 from core.observability.logs import set_up
 from core.observability.request_log import AccessLog
 from objects.store import Store
+from objstore_namespace import membership
+from objstore_namespace.front import Front
+from objstore_namespace.routing import router_of
+from s3.cells import S3Routing
 from s3.gateway import Gateway, Scope, Send
 from tenants.keyring import keyring
 
@@ -36,10 +40,13 @@ class Application:
         self._log: AccessLog | None = None
         self._counting: asyncio.Task[None] | None = None
         self._recording: asyncio.Task[None] | None = None
+        self._following: asyncio.Task[None] | None = None
         self._settings: Config | None = None
 
     def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
         assert self._gateway is not None
+        if (here := membership.current) is not None:
+            return self._front.serve(here, scope, receive, send)
         return self._gateway.serve(scope, receive, send)
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -56,6 +63,10 @@ class Application:
         self._log = AccessLog() if wants_log else None
         self._gateway = Gateway(settings, self._store, self._log)
         self._settings = settings
+        router = router_of(self._store)
+        self._front = Front(self._gateway.serve, S3Routing(settings), router)
+        await router.refresh()
+        self._following = asyncio.create_task(router.keep_fresh(marks_home=True))
         self._counting = asyncio.create_task(_write_metrics(settings, self._gateway))
         self._recording = asyncio.create_task(self._gateway.activity.run(self._save_activity))
         # What is here now stays: the collector need not look at it again for each request.
@@ -81,6 +92,8 @@ class Application:
         """Hand over what is open. Requests are over."""
         if self._counting is not None:
             self._counting.cancel()
+        if self._following is not None:
+            self._following.cancel()
         if self._recording is not None:
             self._recording.cancel()
         if self._gateway is not None:

@@ -12,6 +12,7 @@ client takes a part for the whole.
 from __future__ import annotations
 
 import asyncio
+import copy
 import logging
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
@@ -191,6 +192,13 @@ class Gateway:
         headers = self._headers(call, reply)
         await self._send(call, reply, headers, receive, send)
         self._note(call, reply.status, error)
+
+    def addressed_as(self, settings: Config) -> Gateway:
+        """The same gateway for requests whose host names follow another cell's settings."""
+        other = copy.copy(self)
+        other._hosts, other._gate = target.Hosts(settings.s3.domains), Gate(settings.s3)
+        other._websites = website.WebsiteHosts(settings.websites)
+        return other
 
     @property
     def in_flight(self) -> int:

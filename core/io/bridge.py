@@ -34,6 +34,13 @@ def loop() -> asyncio.AbstractEventLoop:
         return _loop
 
 
+def adopt(running: asyncio.AbstractEventLoop) -> None:
+    """Use a loop that this process already runs. Its own thread must never call `run`."""
+    global _loop, _pid
+    with _lock:
+        _loop, _pid = running, os.getpid()
+
+
 def run(work: Coroutine[Any, Any, Result]) -> Result:
     """The result of `work`, waited for in this thread. `DeadlineExceeded` when it was cancelled."""
     future = asyncio.run_coroutine_threadsafe(work, loop())

@@ -102,6 +102,28 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The metadata journal is more than a minute behind the database."}
 
+      - alert: ObjstoreDirectoryUnreachable
+        expr: max(objstore_namespace_directory_silence_seconds) > 60
+        labels: {severity: critical}
+        annotations: {summary: "This cell has not reached the namespace's directory for over a minute."}
+
+      - alert: ObjstoreCellDown
+        expr: min by (cell) (objstore_namespace_cell_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The cell {{ $labels.cell }} does not report to the directory."}
+
+      - alert: ObjstoreStandbyLag
+        expr: max(objstore_namespace_standby_lag_seconds) > 900
+        labels: {severity: warning}
+        annotations: {summary: "A standby is over 15 minutes behind its bucket."}
+
+      - alert: ObjstoreBucketsStuck
+        expr: max(objstore_namespace_stuck_buckets) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "A move, a standby or a bucket's name needs an operator."}
+
       - alert: ObjstoreReplicationLag
         expr: max by (bucket, destination) (objstore_replication_lag_seconds) > 900
         labels: {severity: warning}

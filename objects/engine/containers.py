@@ -13,7 +13,8 @@ from objects.store import Store
 
 # A mapped name comes first: a gateway of an earlier release may have created a bucket of that name.
 _BUCKET = """
-    SELECT name FROM bucket
+    SELECT name FROM (SELECT name, tenant_id, container_name FROM namespace_bucket
+                      UNION ALL SELECT name, tenant_id, container_name FROM bucket) known
      WHERE tenant_id = %(tenant)s
        AND (container_name = %(name)s OR name = %(name)s AND container_name IS NULL)
      ORDER BY container_name IS NULL LIMIT 1

@@ -22,6 +22,7 @@ from uuid import UUID
 import orjson
 import psycopg
 
+from buckets import directory
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import PENDING, ReplicationConfiguration
 from buckets.values import BucketView
@@ -107,6 +108,8 @@ class Row:
         holds."""
         self.decision = found.decision
         body = self.body
+        if found.bucket is not None and found.bucket.role and not self._is_local_upkeep():
+            raise directory.unavailable(found.bucket.name)
         if found.bucket is not None and found.bucket.closed_groups:
             self._refuse_closed_group(found.bucket)
         if body.get("replication") == PENDING:
@@ -119,6 +122,11 @@ class Row:
                 body["replication"] = PENDING
         if found.bucket is not None and found.bucket.object_lock and not self._has_own_retention:
             self._retain(found.bucket.configuration.get(DefaultRetention))
+
+    def _is_local_upkeep(self) -> bool:
+        """A copy of a bucket accepts what comes from its home, and what no client can see."""
+        is_rewrap = self.kind == "amend" and self.body["set"].keys() == {"encryption"}
+        return is_rewrap or self.kind in ("mirror", "move")
 
     def _refuse_closed_group(self, bucket: BucketView) -> None:
         """A drive group may be reserved for another tenant while a body is being written to it."""

@@ -10,11 +10,13 @@ committed before it was asked; what is remembered is used only at the revisions 
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 from uuid import UUID
 
 import orjson
 
+from buckets.directory import COPIES
 from buckets.values import BucketView
 from core.db.coalesce import Coalescer
 from core.db.pools import LOOKUP, MISC, Lanes, Row
@@ -42,6 +44,8 @@ _MOST_LOCATIONS = 64
 _LEAST_TEXT = 100  # of one location
 _STANDINGS = 10_000
 
+Screen = Callable[[str, BucketView | None], Awaitable[BucketView | None]]
+
 
 class _Standing(NamedTuple):
     """What a name, a bucket and the revisions of a look-up come to."""
@@ -55,7 +59,7 @@ class _Standing(NamedTuple):
 class Lookups:
     """The look-ups of one process."""
 
-    __slots__ = ("_asked", "_buckets", "_callers", "_lanes", "_long", "_standings")
+    __slots__ = ("_asked", "_buckets", "_callers", "_lanes", "_long", "_standings", "screen")
 
     def __init__(
         self,
@@ -68,6 +72,8 @@ class Lookups:
         self._callers = callers
         self._buckets = buckets
         self._long = LongLists(self._rest)
+        # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
+        self.screen: Screen | None = None
         self._asked: Coalescer[Question, Row] = Coalescer(
             self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS
         )
@@ -173,9 +179,12 @@ class Lookups:
                     house, bucket = loaded
                     if str(bucket.id) != row[3]:
                         return None
+        is_copy = bucket is not None and bucket.role in COPIES
+        if self.screen is not None and question.bucket and (bucket is None or is_copy):
+            bucket = await self.screen(question.bucket, bucket)
         standing = _Standing(row[:6], caller, bucket, _decision(caller, principal, bucket, house))
         is_known = bucket is not None and (caller is not None or question.access_key is None)
-        if is_known and principal == row[:3] and house == row[4:6]:
+        if is_known and not is_copy and principal == row[:3] and house == row[4:6]:
             self._standings[question.access_key, question.bucket] = standing
             if len(self._standings) > _STANDINGS:
                 self._standings.popitem(last=False)

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal
 
 from django.db.models import QuerySet
 
-from buckets import control
+from buckets import control, directory
 from buckets.configuration.access import BucketPolicy, OwnershipControls, PublicAccessBlock
 from buckets.configuration.acl import Acl
 from buckets.configuration.cors import CorsConfiguration
@@ -24,6 +24,7 @@ from buckets.configuration.tags import BucketTags
 from buckets.configuration.website import Website
 from buckets.models import ENABLED, Bucket
 from buckets.values import BucketEntry, BucketView
+from core import namespace
 from core.config import config
 from core.errors import AccessDenied, InvalidArgument, InvalidBucketState, InvalidLocationConstraint
 from core.names import check_bucket_name
@@ -79,9 +80,7 @@ async def create(
     if wanted.tags:
         documents.append(BucketTags(dict(wanted.tags)))
     if wanted.location not in (None, config().s3.region):
-        raise InvalidLocationConstraint(
-            f"The region is {config().s3.region}.", location_constraint=wanted.location
-        )
+        raise InvalidLocationConstraint(regions_sentence(), location_constraint=wanted.location)
     if wanted.storage_policy or wanted.ack:
         _require_operator(who)
     parameters = Parameters(
@@ -122,9 +121,17 @@ async def list_own(
     return caller, await store.ask(control.list_for, caller.tenant_id, prefix, after, limit)
 
 
-async def own_rows(store: Store, who: Requester) -> QuerySet[Bucket]:
+async def own_rows(store: Store, who: Requester) -> QuerySet[Any]:
     """The buckets of the caller's tenant, for Django views to filter and page."""
-    return Bucket.objects.filter(tenant_id=(await _lister(store, who)).tenant_id)
+    tenant_id = (await _lister(store, who)).tenant_id
+    return (await store.ask(directory.listed)).filter(tenant_id=tenant_id)
+
+
+def regions_sentence() -> str:
+    """Where buckets can be created."""
+    if namespace.shared is None or len(namespace.shared.regions) == 1:
+        return f"The region is {config().s3.region}."
+    return f"The regions are {', '.join(sorted(namespace.shared.regions))}."
 
 
 async def get(store: Store, who: Requester, name: str, operation: str = "HeadBucket") -> BucketView:

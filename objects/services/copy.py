@@ -14,16 +14,21 @@ from objects.access.copies import Source as Source
 from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
 from objects.encryption import data_keys
-from objects.engine import copying, writing
+from objects.engine import copying, reading, writing
 from objects.engine.parts import require_open
 from objects.engine.writing import policy_of_new
 from objects.metadata.found import Found, VersionView
+from objects.services import other_cells
 from objects.services.access_logs import recording
 from objects.services.large_objects.assembly import AssembledBody, LargeObject
+from objects.services.other_cells import RemoteObject
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.conditions import judge_source
 from objects.values.draft import Draft, Written
+
+# The look-up of a source, its version as a client reads it, and the large object that it may be.
+LocalSource = tuple[Found, VersionView, LargeObject | None]
 
 _REDIRECT = "x-amz-website-redirect-location"
 
@@ -78,11 +83,11 @@ async def copy(
     await authorization.count_against_bucket(store, who, target)
     if large is not None:
         if version.size > copying.MAX_COPY_BYTES:
-            raise InvalidRequest("Copy a large object of over 5 GiB in parts.")
+            raise InvalidRequest("Copy an object of over 5 GiB in parts.")
         draft = replace(draft, algorithm=options.checksum_algorithm)
         async with aclosing(AssembledBody(store, large)) as body:
             written = await writing.put(store, target, key, body, draft)
-        return Copied(written, version.size, _shown_version(found))
+        return Copied(written, version.size, _shown_version(found, large))
     written = await copying.copy(
         store,
         found,
@@ -92,7 +97,7 @@ async def copy(
         checksum_algorithm=options.checksum_algorithm,
         source_key=options.source_key,
     )
-    return Copied(written, version.size, _shown_version(found))
+    return Copied(written, version.size, _shown_version(found, large))
 
 
 async def copy_part(
@@ -125,11 +130,13 @@ async def copy_part(
         require_open(upload),
         number,
         part,
-        source_key=options.source_key,
+        source_key=options.source_key if found.bucket else None,
         customer_key=customer_key,
         assembled=AssembledBody(store, large, part) if large else None,
     )
-    return Copied(written, version.size if part is None else len(part), _shown_version(found))
+    return Copied(
+        written, version.size if part is None else len(part), _shown_version(found, large)
+    )
 
 
 async def _read_source(
@@ -141,11 +148,58 @@ async def _read_source(
     kind: str,
     *,
     copies_tags: bool,
-) -> tuple[Found, VersionView, LargeObject | None]:
-    """Authorize the source, and tell its bucket's access log whether it may be copied."""
+) -> tuple[Found, VersionView, LargeObject | RemoteObject | None]:
+    """A source in another cell has a `Found` without a bucket."""
     found = await authorization.look_up(
         store, who.credential, source.bucket, source.key, source.version_id
     )
+    if found.bucket is None and (
+        homes := await other_cells.homes_elsewhere(store, [source.bucket])
+    ):
+        remote = await other_cells.connect().find_source(
+            store,
+            replace(who, confined_to=None),
+            homes[source.bucket],
+            source,
+            conditions=options.source_conditions,
+            source_key=options.source_key,
+            kind=kind,
+            copies_tags=copies_tags,
+        )
+        return Found(found.question, None, None, remote.version, {}), remote.version, remote
+    return await _authorize_source(store, who, target, found, source, options, kind, copies_tags)
+
+
+async def read_for_other_cell(
+    store: Store,
+    who: Requester,
+    source: Source,
+    options: CopyOptions,
+    kind: str | None,
+    *,
+    copies_tags: bool,
+) -> LocalSource:
+    """The source of a copy whose target is elsewhere. Without a `kind`, it is not logged."""
+    found = await authorization.look_up(
+        store, who.credential, source.bucket, source.key, source.version_id
+    )
+    authorization.require_confined(who, found)
+    local = await _authorize_source(store, who, found, found, source, options, kind, copies_tags)
+    data_keys.check_customer_key(reading.require_readable(found).encryption, options.source_key)
+    return local
+
+
+async def _authorize_source(
+    store: Store,
+    who: Requester,
+    target: Found,
+    found: Found,
+    source: Source,
+    options: CopyOptions,
+    kind: str | None,
+    copies_tags: bool,
+) -> LocalSource:
+    """Authorize the source, and tell its bucket's access log whether it may be copied."""
     error, size = None, None
     try:
         version = copies.require_source(target, found, who, source, copies_tags=copies_tags)
@@ -163,16 +217,17 @@ async def _read_source(
         error = refused
         raise
     finally:
-        recording.add_step(
-            store,
-            who,
-            found,
-            f"REST.COPY.{kind}_GET",
-            source.key,
-            version_id=source.version_id,
-            error=error,
-            object_size=size,
-        )
+        if kind is not None:
+            recording.add_step(
+                store,
+                who,
+                found,
+                f"REST.COPY.{kind}_GET",
+                source.key,
+                version_id=source.version_id,
+                error=error,
+                object_size=size,
+            )
 
 
 def _changes(
@@ -200,6 +255,8 @@ def _inherit(draft: Draft, version: VersionView, options: CopyOptions) -> Draft:
     return draft if options.replaces_tags else replace(draft, tags=dict(version.tags))
 
 
-def _shown_version(found: Found) -> str | None:
+def _shown_version(found: Found, assembled: LargeObject | RemoteObject | None) -> str | None:
+    if assembled is not None and not isinstance(assembled, LargeObject):
+        return assembled.shown_version
     bucket, version = found.bucket, found.version
     return version.wire_id if bucket and version and bucket.versioning else None

@@ -13,7 +13,9 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 from urllib.parse import quote, urlencode
 
-from core import clock, crypto
+from django.http.request import split_domain_port
+
+from core import clock, crypto, namespace
 from core.config import config
 from core.errors import AccessDenied, InvalidArgument
 from core.signing.sigv4_client import Signer
@@ -98,6 +100,8 @@ def sign(
 
 def public_endpoint(console_host: str) -> str:
     """The S3 API's origin. On a wildcard address, the host by which the console was reached."""
+    if (request := namespace.forwarded.get()) is not None and request.s3_endpoint:
+        return request.s3_endpoint
     s3 = config().s3
     host = console_host if s3.host in ("", "0.0.0.0", "::") else s3.host
     if ":" in host and not host.startswith("["):
@@ -108,21 +112,27 @@ def public_endpoint(console_host: str) -> str:
     return origin.removesuffix(":443" if origin.startswith("https:") else ":80")
 
 
+def endpoint_for(host_header: str) -> str:
+    return public_endpoint(split_domain_port(host_header)[0])
+
+
 def signing_secret(caller: Caller) -> str:
     if is_access_key(caller.key_id):
         return caller.secret
-    return _derived_secret(crypto.master_keys().current, caller)
+    shared = namespace.shared
+    return _derived_secret(shared.signing_key if shared else crypto.master_keys().current, caller)
 
 
 def other_signing_secrets(caller: Caller) -> list[str]:
-    """What else may have signed a valid URL, during a rotation of the master key or after one."""
+    """What else may have signed a valid URL, around a rotation of the master key or a join."""
     if is_access_key(caller.key_id):
         return []
     keys, oldest = crypto.master_keys(), clock.timestamp() - MAX_EXPIRES_S
     return [
         _derived_secret(one.secret, caller)
         for one in reversed(keys.generations)
-        if one.secret != keys.current and (one.retired is None or one.retired >= oldest)
+        if (namespace.shared or one.secret != keys.current)
+        and (one.retired is None or one.retired >= oldest)
     ]
 
 

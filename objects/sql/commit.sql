@@ -43,7 +43,9 @@ BEGIN
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
-        SELECT true, b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
+        -- Others learn of a bucket's role in a namespace from their look-up.
+        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role'),
+               b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
         FROM bucket b WHERE b.id = (decision ->> 'bucket')::uuid;
     END IF;
     holds := coalesce(holds, false);
@@ -57,6 +59,8 @@ CREATE OR REPLACE FUNCTION row_locks(kind text, body jsonb) RETURNS bigint[] LAN
         WHEN 'abort' THEN ARRAY[lock_key((body ->> 'upload_id')::uuid, '')]
         WHEN 'upload' THEN '{}'
         WHEN 'replica' THEN ARRAY[lock_key((body ->> 'bucket_id')::uuid, body ->> 'key')] || CASE
+            WHEN body ? 'upload_id' THEN ARRAY[lock_key((body ->> 'upload_id')::uuid, '')] END
+        WHEN 'mirror' THEN ARRAY[lock_key((body ->> 'bucket_id')::uuid, body ->> 'key')] || CASE
             WHEN body ? 'upload_id' THEN ARRAY[lock_key((body ->> 'upload_id')::uuid, '')] END
         WHEN 'complete' THEN ARRAY[
             lock_key((body ->> 'bucket_id')::uuid, body ->> 'key'),
@@ -429,6 +433,8 @@ BEGIN
                     result := commit_move(body);
                 WHEN 'replica' THEN
                     result := commit_replica(body, versionings[d], moment);
+                WHEN 'mirror' THEN
+                    result := commit_mirror(body, versionings[d], moment);
             END CASE;
             IF result.outcome = 'done' THEN
                 IF item ? 'stored' THEN

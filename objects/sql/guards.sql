@@ -22,13 +22,16 @@ CREATE OR REPLACE FUNCTION bucket_is_empty(bucket uuid) RETURNS boolean LANGUAGE
 $$;
 
 -- A locked version is not deleted and its lock not weakened. Governance gives way only to a writer who
--- said so in this transaction.
+-- said so in this transaction. A copy of a bucket in another cell follows its home, which enforces the lock.
 CREATE OR REPLACE FUNCTION guard_lock() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
     bypass boolean := coalesce(current_setting('objstore.bypass_governance', true), '') = 'on'
                       AND OLD.lock_mode = 'GOVERNANCE';
     held boolean := OLD.lock_until > clock_timestamp() AND NOT bypass;
 BEGIN
+    IF current_setting('objstore.is_copy', true) = 'on' THEN
+        RETURN CASE WHEN TG_OP = 'DELETE' THEN OLD ELSE NEW END;
+    END IF;
     IF TG_OP = 'DELETE' THEN
         IF held OR OLD.lock_hold THEN
             RAISE insufficient_privilege USING MESSAGE = 'version is locked', CONSTRAINT = 'lock';

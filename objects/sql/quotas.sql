@@ -23,7 +23,9 @@ DECLARE
     ids uuid[] := ARRAY[the_id];
 BEGIN
     IF scope = 'tenant' THEN
-        ids := ARRAY(SELECT b.id FROM bucket b WHERE b.tenant_id = the_id);
+        -- Copies of other cells' buckets count in their homes.
+        ids := ARRAY(SELECT b.id FROM bucket b WHERE b.tenant_id = the_id AND NOT EXISTS (
+            SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role' AND d.body <> 'fenced'));
     END IF;
     SELECT coalesce(sum(x.bytes), 0), coalesce(sum(x.objects), 0) INTO bytes, objects
     FROM (SELECT u.bytes, u.objects FROM usage u WHERE u.bucket_id = ANY (ids)

@@ -12,17 +12,23 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from tempfile import SpooledTemporaryFile
 from time import monotonic
-from typing import Any, TypeVar
+from typing import IO, Any, TypeVar
 
+from django.db import close_old_connections
 from django.http import HttpResponse, StreamingHttpResponse
 from django.urls import Resolver404, resolve
 
 from core.config import Config
 from core.errors import EntityTooLarge, StoreError
+from core.io import bridge
 from core.io.progress import StallWatchdog
 from core.observability import metrics
 from core.request_context import RequestContext, acting_as
 from objects import blocking
+from objstore_namespace import membership
+from objstore_namespace.routing import router_of
+from objstore_site.console import forwarding
+from objstore_site.console.cells import Forward
 from objstore_site.console.exchange import SEND_BYTES, Exchange, Message, Receive, Send
 from objstore_site.console.history import RestHistory
 from rest import problems
@@ -51,7 +57,16 @@ class Console:
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         began = monotonic()
         exchange = Exchange(scope, receive, send, self._timeout_s)
-        response = await self._respond(scope, exchange)
+        with SpooledTemporaryFile(_IN_MEMORY_BYTES) as content:
+            response = await self._respond(scope, exchange, content)
+            if isinstance(response, Forward):
+                body = None if _streams_body(scope) else content
+                refusal = await forwarding.run(
+                    response, scope, receive, send, body, self._in_thread
+                )
+                if refusal is None:
+                    return
+                response = refusal
         context: RequestContext | None = getattr(response, "request_context", None)
         tenant_id = getattr(response, "tenant_id", None)
         bucket = getattr(response, "bucket", None)
@@ -74,16 +89,26 @@ class Console:
         self._threads.shutdown(cancel_futures=True)
         blocking.close()
 
-    async def _respond(self, scope: Message, exchange: Exchange) -> Response:
-        with SpooledTemporaryFile(_IN_MEMORY_BYTES) as content:
-            try:
-                exchange.validate()
-                size = 0 if _streams_body(scope) else await exchange.copy_to(content, BODY_BYTES)
-            except EntityTooLarge:
-                return problems.problem(413, "BodyTooLarge", f"The limit is {BODY_BYTES} bytes.")
-            except StoreError as error:
-                return problems.response_for(error)
-            return await self._in_thread(self._run_django, exchange.environ(content, size))
+    async def follow_namespace(self) -> None:
+        """Read this cell's membership again."""
+
+        def refresh() -> None:
+            close_old_connections()
+            membership.publish(here := membership.load())
+            if here is not None:
+                bridge.loop().call_soon_threadsafe(router_of(blocking.store()).follow, here)
+
+        await self._in_thread(refresh)
+
+    async def _respond(self, scope: Message, exchange: Exchange, content: IO[bytes]) -> Response:
+        try:
+            exchange.validate()
+            size = 0 if _streams_body(scope) else await exchange.copy_to(content, BODY_BYTES)
+        except EntityTooLarge:
+            return problems.problem(413, "BodyTooLarge", f"The limit is {BODY_BYTES} bytes.")
+        except StoreError as error:
+            return problems.response_for(error)
+        return await self._in_thread(self._run_django, exchange.environ(content, size))
 
     def _run_django(self, environ: dict[str, Any]) -> Response:
         response = self._django(environ, lambda *_: None)

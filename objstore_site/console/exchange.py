@@ -21,6 +21,8 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
 SEND_BYTES = 256 << 10
+# In the scope and the WSGI environment of a request that another cell has forwarded.
+ENVELOPE = "objstore.envelope"
 
 
 class Exchange:
@@ -72,6 +74,7 @@ class Exchange:
             "SERVER_PORT": str(scope["server"][1]),
             "SERVER_PROTOCOL": f"HTTP/{scope['http_version']}",
             TLS_VERSION: scope.get("tls_version"),
+            ENVELOPE: scope.get(ENVELOPE),
             "wsgi.url_scheme": scope["scheme"],
             "wsgi.input": content,
             "wsgi.errors": sys.stderr,

@@ -8,14 +8,17 @@ import os
 import signal
 import socket
 import sys
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
 from importlib import import_module
 
 import uvicorn
+from django.db import Error as DatabaseError
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from core import namespace
 from core.config import Config
-from core.errors import ConfigurationError
+from core.errors import ConfigurationError, StoreError
 from core.io import bridge, descriptors
 from core.observability import metrics
 from core.tls import server_context
@@ -87,7 +90,9 @@ def serve_console(config: Config) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, server.handle_exit)
     try:
-        bridge.run(_serve(server, sockets, config, application.history.run()))
+        bridge.run(application.follow_namespace())
+        background = [application.history.run(), _keep_following(application.follow_namespace)]
+        bridge.run(_serve(server, sockets, config, background))
     finally:
         application.close()
 
@@ -106,9 +111,9 @@ async def _serve(
     server: uvicorn.Server,
     sockets: list[socket.socket],
     config: Config,
-    record_history: Coroutine[None, None, None],
+    background: list[Coroutine[None, None, None]],
 ) -> None:
-    recording = asyncio.create_task(record_history)
+    tasks = [asyncio.create_task(work) for work in background]
     serving = asyncio.create_task(server.serve(sockets))
     while not serving.done():
         await asyncio.wait([serving], timeout=config.metrics.write_every_s)
@@ -116,6 +121,16 @@ async def _serve(
             metrics.write(config.home / "run" / "metrics", "console")
         except OSError as error:
             log.warning("metrics cannot be written", extra={"why": str(error)})
-    recording.cancel()
-    await asyncio.wait([recording])
+    for task in tasks:
+        task.cancel()
+    await asyncio.wait(tasks)
     serving.result()
+
+
+async def _keep_following(follow_namespace: Callable[[], Awaitable[None]]) -> None:
+    while True:
+        await asyncio.sleep(
+            namespace.UNJOINED_POLL_S if namespace.shared is None else namespace.POLL_S
+        )
+        with suppress(DatabaseError, StoreError):  # requests report the database's outage
+            await follow_namespace()

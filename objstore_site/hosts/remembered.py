@@ -23,7 +23,7 @@ _SHARED = (
     "s3.region", "s3.url", "s3.domains", "s3.signature_v2", "s3.max_skew_s",
     "console.url", "console.require_second_factor", "console.login_failures", "console.lockout_s",
     "oidc.issuers", "oidc.extra_origins", "oidc.login_issuer", "oidc.login_client_id",
-    "oidc.login_claim", "proxy.trusted", "encryption.always",
+    "oidc.login_claim", "proxy.trusted", "encryption.always", "namespace.max_isolation_s",
     "kms.provider", "kms.vault_url", "kms.vault_mount", "kms.vault_namespace", "kms.pkcs11_token",
     "nodes.gone_after_s", "jobs.*keep_days", "jobs.grace_s", "jobs.compact_*", "jobs.trash_*",
     "jobs.scrub_*", "jobs.move_rate", "jobs.upload_ttl_s", "events.*", "lifecycle.*", "websites.*",

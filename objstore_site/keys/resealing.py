@@ -17,6 +17,7 @@ from kms.models import KmsKey
 from kms.providers.base import LOCAL
 from objstore_cdn.models import Cdn
 from objstore_events.models import EventTarget
+from objstore_namespace.models import Namespace
 from replication.models import Remote
 from tenants.iam.models import IamSession
 from tenants.models import AccessKey, SecondFactor
@@ -46,6 +47,7 @@ COLUMNS = (
     SealedColumn(SecondFactor, "secret", "second-factor:{}", "user_id"),
     SealedColumn(StorageClass, "options", "storage-class:{}", "name"),
     SealedColumn(TempUrlKey, "secret", "temp-url-key:{}"),
+    SealedColumn(Namespace, "secret", "namespace:{}"),
     SealedColumn(KmsKey, "versions", "kms-key"),
 )
 

@@ -88,6 +88,10 @@ class Plan:
             self._serving("metrics", DOORS, self.fork_server, "metrics"),
         ]
 
+    def cell_port(self) -> Child:
+        """Only for a store that has joined a namespace."""
+        return self._serving("cell", DOORS, self.fork_server, "cell")
+
     def _serving(self, name: str, stop_order: int, starter: Starter, *role: str) -> Child:
         log = self._home.logs / f"{name}.log"
         return Child(name, ["objstore_site.serve", *role], starter, log, stop_order)

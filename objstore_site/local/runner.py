@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING
 
 from core.config import Config
 from core.config import config as current_config
+from core.namespace import JOINED_FILE
 from core.tls import server_context
 from objstore_site.backups import last_run
 from objstore_site.hosts import membership, remembered
@@ -279,6 +280,7 @@ class Runner:
 
     def _supervise(self) -> None:
         while not self._stops:
+            self._open_cell_port()
             self._restart_the_dead()
             for child in self.children:
                 child.shorten_log()
@@ -287,6 +289,13 @@ class Runner:
             for name in ("postgresql", "redis"):
                 shorten(self.home.logs / f"{name}.log")
             self._sleep(LOOK_EVERY_S)
+
+    def _open_cell_port(self) -> None:
+        """Once a gateway has found that the store belongs to a namespace."""
+        is_open = any(child.name == "cell" for child in self.children)
+        if not is_open and self.plan is not None and (self.home.run / JOINED_FILE).exists():
+            self._launch([self.plan.cell_port()])
+            self.terminal.step("cell", f"started on port {self.config.cell_port}")
 
     def _restart_the_dead(self) -> None:
         for child in self.children:

@@ -17,13 +17,16 @@ from storage_nodes.node.keyfile import load
 
 # Room for an operator's commands beside what the store opens.
 SPARE_CONNECTIONS = 30
+# For each worker of the cell port, which opens without a restart when the store joins a namespace.
+CELL_CONNECTIONS = 30
 # The first host of a cluster has room for so many hosts of its own size.
 SHARED_BY_HOSTS = 6
 
 
 def max_connections(config: Config) -> int:
     """The limit of an embedded PostgreSQL."""
-    allowed = max(100, connections_needed(config) + SPARE_CONNECTIONS)
+    spare = SPARE_CONNECTIONS + config.namespace.workers * CELL_CONNECTIONS
+    allowed = max(100, connections_needed(config) + spare)
     return allowed * SHARED_BY_HOSTS if membership.read(config.home) else allowed
 
 

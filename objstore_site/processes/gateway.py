@@ -67,7 +67,8 @@ class _Listener:
 
 def serve(config: Config) -> None:
     """Serve S3 until told to stop."""
-    _run(config, "objstore_site.s3_asgi", config.s3.host, config.s3.port, config.s3.workers)
+    s3 = config.s3
+    run(config, "objstore_site.s3_asgi", s3.host, s3.port, s3.workers, server_context(config.tls))
 
 
 def serve_swift(config: Config) -> None:
@@ -75,14 +76,16 @@ def serve_swift(config: Config) -> None:
     swift = config.swift
     if swift.port is None:
         raise ConfigurationError("Set OBJSTORE_SWIFT_PORT to serve the Swift API.")
-    _run(
-        config, "objstore_site.swift_asgi", swift.host or config.s3.host, swift.port, swift.workers
-    )
+    host, tls = swift.host or config.s3.host, server_context(config.tls)
+    run(config, "objstore_site.swift_asgi", host, swift.port, swift.workers, tls)
 
 
-def _run(config: Config, module: str, host: str, port: int, workers: int) -> None:
+def run(
+    config: Config, module: str, host: str, port: int, workers: int, tls: ssl.SSLContext | None
+) -> None:
+    """Serve the `app` of a module until told to stop."""
     descriptors.allow_many()
-    listener = _Listener(server_context(config.tls), _listen(host, port, config.s3.backlog))
+    listener = _Listener(tls, _listen(host, port, config.s3.backlog))
     # By name: models cannot be imported before Django's registry is filled. Before the workers
     # are forked: they share its memory, and one that is replaced is ready at once.
     application = importlib.import_module(module).app

@@ -8,9 +8,12 @@ from urllib.parse import quote
 
 from core import clock
 from core.errors import InvalidArgument, NoSuchKey, PreconditionFailed
-from objects.services import copy
+from objects.access.requester import Requester
+from objects.services import copy, other_cells
 from objects.services.containers import accounts, containers, manifests
+from objects.services.containers.updates import has_expired
 from objects.services.large_objects.assembly import AssembledBody
+from objects.services.other_cells import RemoteObject
 from objects.services.versions import write
 from objects.services.versions.read import Readable
 from objects.store import Store
@@ -47,8 +50,13 @@ async def put(request: Request, store: Store) -> Response:
     reader = replace(request.who, confined_to=tenant_id)
     bucket = await containers.bucket_name(store, reader, tenant_id, container)
     source_key, version_hex = whole_segments.parse(key)
-    source = await reading.find(request, store, reader, bucket, source_key)
-    if version_hex not in (None, source.stored.id.hex):
+    source: Readable | RemoteObject
+    if homes := await other_cells.homes_elsewhere(store, [bucket]):
+        source = await _find_remote(request, store, reader, homes[bucket], bucket, source_key)
+    else:
+        source = await reading.find(request, store, reader, bucket, source_key)
+    stored = source.stored if isinstance(source, Readable) else source.version
+    if version_hex not in (None, stored.id.hex):
         raise NoSuchKey()
     if not request.bucket:  # as in Swift, an error about the source comes first
         request.bucket = await containers.bucket_name(
@@ -71,8 +79,35 @@ async def put(request: Request, store: Store) -> Response:
     return response
 
 
-async def _write(request: Request, store: Store, source: Readable, draft: Draft) -> Response:
+async def _find_remote(
+    request: Request, store: Store, who: Requester, cell: str, bucket: str, key: str
+) -> RemoteObject:
+    if request.query.keys() & {"multipart-manifest", "part-number"} or "range" in request.headers:
+        raise InvalidArgument(
+            "A copy from another cell takes the whole object, not a part or a manifest."
+        )
+    source = await other_cells.connect().find_source(
+        store,
+        who,
+        cell,
+        copy.Source(bucket=bucket, key=key),
+        conditions={},
+        source_key=None,
+        kind="OBJECT",
+        copies_tags=False,
+    )
+    if has_expired(source.version):
+        raise NoSuchKey()
+    return source
+
+
+async def _write(
+    request: Request, store: Store, source: Readable | RemoteObject, draft: Draft
+) -> Response:
     who, bucket, key = request.who, request.bucket, request.key
+    if not isinstance(source, Readable):
+        async with aclosing(AssembledBody(store, source)) as body:
+            return writing.created(await write.put(store, who, bucket, key, body, draft))
     if source.large is None and swift_headers.STATIC in source.stored.headers:
         listed = await manifests.static_segments(store, source)
         entries = [manifests.Entry.of(one) for one in listed]
@@ -100,7 +135,7 @@ async def _write(request: Request, store: Store, source: Readable, draft: Draft)
     )
 
 
-async def _draft(request: Request, store: Store, source: Readable) -> Draft:
+async def _draft(request: Request, store: Store, source: Readable | RemoteObject) -> Draft:
     """The source's headers and metadata, unless the request replaces them."""
     kept = swift_headers.without(
         source.version.headers, frozenset({swift_headers.STATIC, _REDIRECT})

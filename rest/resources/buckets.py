@@ -69,7 +69,7 @@ class BucketView(DataView):
         check_bucket_name(bucket)
         given = self.body(NewBucketSerializer)
         if given.get("region") not in (None, config().s3.region):
-            raise InvalidLocationConstraint(f"The region is {config().s3.region}.", field="region")
+            raise InvalidLocationConstraint(buckets.regions_sentence(), field="region")
         if given.keys() & {"storage_policy", "ack"}:
             self.identity.require(Role.OPERATOR)
         acl = Acl.from_canned(given.pop("acl")) if "acl" in given else None

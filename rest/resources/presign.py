@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from django.http.request import split_domain_port
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -41,7 +40,7 @@ class PresignedUrlSerializer(Shape):
 
 
 def s3_endpoint(request: Request) -> str:
-    return presign.public_endpoint(split_domain_port(request.get_host())[0])
+    return presign.endpoint_for(request.get_host())
 
 
 @route("presign", alias=True)

@@ -31,6 +31,7 @@ from core.errors import (
     StoreError,
 )
 from core.hashing.checksums import EMPTY_SHA256
+from core.namespace import has_region
 from core.observability import metrics
 from core.signing import sigv2, sigv4, sigv4_claim
 from objects.access.requester import Requester
@@ -224,7 +225,7 @@ class Gate:
         return claim, payload_hash
 
     def _check_scope(self, claim: sigv4_claim.Claim, error: type[StoreError]) -> None:
-        if claim.region != self._region and claim.region:
+        if claim.region != self._region and claim.region and not has_region(claim.region):
             raise error(
                 f"The authorization is malformed; the region '{claim.region}' is wrong; "
                 f"expecting '{self._region}'",

@@ -52,6 +52,11 @@ def is_query(call: Call) -> bool:
     return call.method == "POST" and is_form
 
 
+def is_change(action: str) -> bool:
+    is_read = action.startswith(("Get", "List")) and action != "GetSessionToken"
+    return action in _SERVICES and not is_read
+
+
 def error_reply(call: Call, error: StoreError) -> Reply:
     return wire.error_reply(error, _SERVICES.get(call.operation.name, "iam"), call.request_id)
 
@@ -74,7 +79,7 @@ async def serve(call: Call, store: Store) -> Reply:
         result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
     else:
         caller = await _authenticated(call, store, service, body)
-        if action.startswith(("Get", "List")) and action != "GetSessionToken":
+        if not is_change(action):
             result = await store.ask(_run, caller, keys, action, parameters)
         else:
             result = await store.control(_run_change, caller, keys, action, parameters)

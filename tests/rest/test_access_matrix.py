@@ -91,6 +91,7 @@ def values(api, versioned):
         "drive_id": 1,
         "retain_until": "2140-01-01T00:00:00Z",
         "node": "node-1",
+        "cell": "west",
         "name": "name",
         "prefix": "private",
         "action": "s3:GetObject",
@@ -183,6 +184,9 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         "cdn",
         "cdn_purge_list",
         "kms_key",
+        "namespace",
+        "namespace_bucket_list",
+        "bucket_placement",
     }
 
 

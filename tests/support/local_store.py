@@ -84,6 +84,18 @@ class LocalStore:
     def database_url(self) -> str:
         return database_url(self.home)
 
+    @property
+    def cell_port(self) -> int:
+        return self._ports[7]
+
+    @property
+    def swift_url(self) -> str:
+        return f"http://127.0.0.1:{self._ports[6]}"
+
+    def enable_swift(self) -> None:
+        """From the next start on."""
+        self._settings["OBJSTORE_SWIFT_PORT"] = str(self._ports[6])
+
     def start(self, *, wait: bool = True) -> None:
         """Start, or start again, and wait until `/ready`."""
         self.home.mkdir(parents=True, exist_ok=True)
@@ -233,7 +245,9 @@ class LocalStore:
 
 
 @contextmanager
-def running_store(settings: Mapping[str, str] = SMALL) -> Iterator[LocalStore]:
+def running_store(
+    settings: Mapping[str, str] = SMALL, *, with_swift: bool = False
+) -> Iterator[LocalStore]:
     """A started store in a home of its own; stopped and removed afterwards.
 
     Not below pytest's temporary directory: every test run that begins on this machine closes that
@@ -242,6 +256,8 @@ def running_store(settings: Mapping[str, str] = SMALL) -> Iterator[LocalStore]:
     home = Path(tempfile.mkdtemp(prefix="objstore-test-"))
     home.chmod(0o755)
     store = LocalStore(home, settings)
+    if with_swift:
+        store.enable_swift()
     try:
         store.skip_migrations()
         store.start()

@@ -22,7 +22,11 @@ def registered() -> dict[str, str]:
             if ".migrations" not in found.name and not found.name.endswith("__main__"):
                 importlib.import_module(found.name)
     # `keys rotate` is a command, which no campaign runs; another test may have imported it.
-    return {name: one.point for name, one in failpoints.registry().items() if one.point != "keys"}
+    return {
+        name: one.point
+        for name, one in failpoints.registry().items()
+        if one.point not in ("keys", "move")
+    }
 
 
 def rounds(names: Iterable[str]) -> list[list[str]]:

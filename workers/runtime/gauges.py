@@ -19,6 +19,7 @@ from objstore_cdn import purges as cdn_purges
 from objstore_django import statements
 from objstore_events import delivery
 from objstore_inventory import schedule as inventory_schedule
+from objstore_namespace import status as namespace_status
 from replication import links
 from storage_nodes.cluster import exposure, survey
 from storage_nodes.models import Drive, Node
@@ -95,6 +96,7 @@ def measure() -> None:
     delivery.measure()
     inventory_schedule.measure()
     links.measure()
+    namespace_status.measure()
     tier_report.measure()
     usage = statements.rows(USAGE, most=MOST_BUCKETS)
     metrics.objects_stored.values = {(name,): objects for name, objects, _ in usage}

@@ -85,7 +85,7 @@ class Command(NounCommand):
     def set(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("storage_policy", "ack") if options[name]}
         new_limits = limit_options.changes(options)
-        if not (given or new_limits or any(options[name] for name in protection.OPTIONS)):
+        if not self.has_settings(options):
             raise CommandError("Specify --storage-policy, --ack or another setting.")
         bucket = _find(options["name"])
         if given:
@@ -93,6 +93,10 @@ class Command(NounCommand):
         protection.apply(bucket.name, options)
         control.set_limits(bucket.id, new_limits, actor=ACTOR)
         return _details(bucket.name)
+
+    def has_settings(self, options: Options) -> bool:
+        names = ("storage_policy", "ack", *protection.OPTIONS)
+        return any(options[name] for name in names) or bool(limit_options.changes(options))
 
 
 def _details(name: str) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import Any
 from uuid import UUID
 
 from django import forms
@@ -10,7 +11,9 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from buckets.configuration.bucket import BucketConfiguration
-from buckets.models import Bucket
+from buckets.models import Bucket, NamespaceEntry
+from core import namespace
+from core.config import config
 from core.errors import (
     AccessDenied,
     InvalidArgument,
@@ -18,11 +21,15 @@ from core.errors import (
 from core.names import is_bucket_name
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.fields import (
+    choices,
     flag,
 )
 from dashboard.router import page
 from dashboard.views import PageView, errors_into
+from objects import blocking
 from objects.services.reports import usage
+from objstore_namespace import membership, remote_objects
+from objstore_namespace.membership import Membership
 from rest.configuration import Json
 from tenants.models import Role
 
@@ -35,6 +42,12 @@ class BucketForm(forms.Form):
     name = forms.CharField(help_text=NAME_RULE, widget=forms.TextInput({"autofocus": True}))
     versioning = flag("Keep versions", help_text="Lets you undo deletes and overwrites.")
     object_lock = flag("Object lock", help_text="Lets you lock versions. It cannot be turned off.")
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        if namespace.shared is not None and len(namespace.shared.regions) > 1:
+            regions = choices(sorted(namespace.shared.regions))
+            self.fields["region"] = forms.ChoiceField(choices=regions, initial=config().s3.region)
 
     def clean_name(self) -> str:
         name: str = self.cleaned_data["name"]
@@ -60,7 +73,20 @@ class BucketListView(PageView):
         detailed = Role.TENANT_ADMIN in self.identity.roles
         if detailed:
             self._add_details({UUID(row["id"]): row for row in listed["results"]})
-        return self.render("dashboard/buckets/index.html", {**listed, "detailed": detailed})
+        if (here := membership.current) is not None:
+            self._add_homes(here, {UUID(row["id"]): row for row in listed["results"]}, detailed)
+        context = {**listed, "detailed": detailed, "has_cells": here is not None}
+        return self.render("dashboard/buckets/index.html", context)
+
+    def _add_homes(self, here: Membership, rows: dict[UUID, Json], detailed: bool) -> None:
+        """Of a bucket in another cell, only its usage is fetched."""
+        homes = dict(NamespaceEntry.objects.filter(id__in=rows).values_list("id", "cell"))
+        elsewhere = {bucket_id: cell for bucket_id, cell in homes.items() if cell != here.cell}
+        totals = blocking.call(remote_objects.totals, elsewhere) if detailed else {}
+        for bucket_id, cell in homes.items():
+            rows[bucket_id]["cell"] = cell
+        for bucket_id in elsewhere:
+            rows[bucket_id].update(stored=None, usage=totals.get(bucket_id))
 
     def _add_details(self, rows: dict[UUID, Json]) -> None:
         totals = usage.of_buckets(rows)
@@ -89,8 +115,13 @@ class NewBucketView(PageView):
                 return self._create(**form.cleaned_data)
         return self.render("dashboard/buckets/new.html", {"form": form})
 
-    def _create(self, name: str, versioning: bool, object_lock: bool) -> HttpResponse:
-        if self.api.send("PUT", f"buckets/{name}", {"object_lock": object_lock}).status_code != 201:
+    def _create(self, name: str, versioning: bool, object_lock: bool, **place: str) -> HttpResponse:
+        if (
+            self.api.send(
+                "PUT", f"buckets/{name}", {"object_lock": object_lock, **place}
+            ).status_code
+            != 201
+        ):
             raise InvalidArgument(f"You already have a bucket named {name}.")
         if versioning and not object_lock:
             try:

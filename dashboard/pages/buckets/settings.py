@@ -15,6 +15,7 @@ from dashboard.pages.buckets.fields import (
     number,
 )
 from dashboard.router import page
+from objstore_namespace import membership
 from rest.configuration import Json
 
 
@@ -57,7 +58,20 @@ class GeneralSettingsView(SettingsPage):
     cards = (VersioningForm, StorageForm, BucketTagsForm)
 
     def context(self) -> Json:
-        return {"limits": self.if_allowed("limits")}
+        context = {"limits": self.if_allowed("limits")}
+        if (here := membership.current) is None:
+            return context
+        placement = self.if_allowed("placement")
+        standbys = (
+            [one["cell"] for one in placement["mirrors"] if one["purpose"] == "standby"]
+            if placement
+            else []
+        )
+        return context | {
+            "placement": placement,
+            "other_cells": here.others,
+            "wanted_standby": standbys[0] if standbys else "",
+        }
 
 
 @page("buckets/<str:bucket>/reencode/", "bucket_reencode")

@@ -36,6 +36,10 @@ roles:
   #   args: [swift, --swift-port, "8080"]
   #   port: 8080
   #   replicas: 2
+  # cell:
+  #   args: [cell]
+  #   port: 9007
+  #   replicas: 2
   worker:
     args: [worker, --pool, storage]
     autoscaling: {min: 2, max: 10, cpuPercent: 70}

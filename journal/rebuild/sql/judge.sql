@@ -78,6 +78,18 @@ WITH amended AS (
 INSERT INTO made SELECT r.* FROM replaced, jsonb_populate_record(replaced.previous, replaced.wanted) r;
 UPDATE made m SET superseded_at = NULL FROM reordered r WHERE (m.bucket_id, m.key) = (r.bucket_id, r.key);
 
+-- A bucket takes its uploads with it. It may come back from another cell, with uploads of the same ids.
+CREATE TEMP TABLE deleted_buckets ON COMMIT DROP AS
+SELECT (payload #>> '{body,row,id}')::uuid AS id, max(event.id) AS change_id FROM event
+WHERE kind = 'configuration' AND payload #>> '{body,table}' = 'bucket' AND payload #>> '{body,operation}' = 'delete'
+GROUP BY 1;
+DELETE FROM snap_part USING snap_upload u, deleted_buckets b
+WHERE snap_part.payload #>> '{body,upload_id}' = u.payload #>> '{body,id}'
+  AND (u.payload #>> '{body,bucket_id}')::uuid = b.id;
+DELETE FROM snap_upload USING deleted_buckets b WHERE (payload #>> '{body,bucket_id}')::uuid = b.id;
+DELETE FROM event e USING deleted_buckets b
+WHERE e.kind IN ('upload', 'part', 'abort') AND (e.payload ->> 'bucket')::uuid = b.id AND e.id < b.change_id;
+
 -- Uploads: begun, perhaps completed, not aborted.
 CREATE TEMP TABLE begun (LIKE upload) ON COMMIT DROP;
 INSERT INTO begun
@@ -98,12 +110,6 @@ DELETE FROM begun WHERE id IN (
     SELECT forgotten::uuid FROM event e,
            jsonb_array_elements_text(e.payload #> '{body,uploads}') AS forgotten
     WHERE e.kind = 'forget');
-
--- A bucket takes its uploads with it.
-DELETE FROM begun WHERE bucket_id IN (
-    SELECT (payload #>> '{body,row,id}')::uuid FROM event
-    WHERE kind = 'configuration' AND payload #>> '{body,table}' = 'bucket'
-      AND payload #>> '{body,operation}' = 'delete');
 
 -- Parts of open uploads; the last to finish under its number stays.
 CREATE TEMP TABLE sent (LIKE part) ON COMMIT DROP;

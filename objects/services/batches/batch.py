@@ -19,6 +19,8 @@ from core.io import progress
 from objects.access.requester import Requester
 from objects.metadata.commits import Outcome
 from objects.metadata.outcomes import refusal
+from objects.services import other_cells
+from objects.services.batches import batch_cells
 from objects.services.batches.batch_log import log_items
 from objects.services.batches.batch_plan import Item, Plan, plan
 from objects.store import Store
@@ -67,7 +69,16 @@ async def run(
     """One result per item, in order."""
     _check_items(items)
 
+    names = {name for item in items for name in (item.bucket, item.destination[0])}
+    homes = await other_cells.homes_elsewhere(store, names)
+    if atomic and homes:
+        raise InvalidRequest(
+            f"An atomic batch must stay within one cell, and {min(homes)} is in another one."
+        )
+
     async def run_one(item: Item) -> Result:
+        if item.bucket in homes or item.destination[0] in homes:
+            return Result(item, *await batch_cells.run(store, who, item, homes, dry_run))
         return (await _run_together(store, who, [item], 1, dry_run))[0]
 
     if atomic and items:

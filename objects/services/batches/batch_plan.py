@@ -77,7 +77,7 @@ class Plan:
 
 async def plan(store: Store, who: Requester, item: Item) -> Plan:
     """Raise the error that the item would fail with now, or return its writes."""
-    _validate(item)
+    validate(item)
     if item.operation == "delete":
         return await _plan_delete(store, who, item)
     if item.operation == "restore" and item.version_id is None:
@@ -139,7 +139,8 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     )
 
 
-def _validate(item: Item) -> None:
+def validate(item: Item) -> None:
+    """Refuse an item whose fields do not fit its operation."""
     check_key(item.key)
     check_key(item.destination[1])
     is_in_place = item.destination == (item.bucket, item.key)

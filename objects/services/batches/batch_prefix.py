@@ -13,7 +13,8 @@ from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.engine import paging
 from objects.metadata.found import BucketView
-from objects.services.batches import batch
+from objects.services import other_cells
+from objects.services.batches import batch, batch_cells
 from objects.services.batches.batch import Result
 from objects.services.batches.batch_log import log_listing
 from objects.services.batches.batch_plan import Item
@@ -128,7 +129,10 @@ async def run_page(
 
 async def _check_destination(store: Store, who: Requester, work: PrefixOperation) -> None:
     if work.dest_bucket not in (None, work.bucket):
-        if (await look_up(store, who.credential, work.dest_bucket)).bucket is None:
+        if await other_cells.homes_elsewhere(store, [work.dest_bucket]):
+            if work.operation == "move":
+                raise batch_cells.move_refusal()
+        elif (await look_up(store, who.credential, work.dest_bucket)).bucket is None:
             raise NoSuchBucket(bucket_name=work.dest_bucket)
         return
     destination = work.dest_prefix or ""

@@ -12,15 +12,16 @@ from django.db import transaction
 from django.db.models import OuterRef, Subquery
 from django.db.models.functions import Coalesce
 
-from buckets import containers
+from buckets import containers, directory
 from buckets.configuration.container import ContainerMetadata
-from buckets.models import Bucket, BucketDocument
+from buckets.models import BucketDocument
 from core.db.pools import MISC
 from core.errors import AccessDenied
 from objects.access import authorization
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
 from objects.metadata.found import Found
+from objects.services import other_cells
 from objects.services.reports import usage
 from objects.store import Store
 from tenants import audit
@@ -29,6 +30,10 @@ from tenants.models import Tenant
 _TENANT = """
     SELECT id FROM tenant WHERE account_id = %(name)s OR name = %(name)s
      ORDER BY account_id = %(name)s DESC LIMIT 1
+"""
+_ELSEWHERE = """
+    SELECT id, cell FROM namespace_bucket
+     WHERE tenant_id = %s AND cell <> (SELECT cell FROM namespace)
 """
 # The user is compared, because an access key's id can be given to somebody else after its deletion.
 _KEYS = """
@@ -72,16 +77,22 @@ async def tenant_id(store: Store, name: str) -> UUID | None:
 async def get(store: Store, who: Requester, tenant_id: UUID | None) -> Account:
     found, tenant = await _authorize(store, who, "ListBuckets", tenant_id)
 
+    elsewhere: dict[UUID, str] = dict(await store.lanes.fetch(MISC, _ELSEWHERE, (tenant,)))
+    remote = await other_cells.connect().totals(store, elsewhere) if elsewhere else {}
+
     def read() -> Account:
         documents = BucketDocument.objects.filter(
-            bucket=OuterRef("pk"), kind=ContainerMetadata.KIND
+            bucket=OuterRef("id"), kind=ContainerMetadata.KIND
         )
         modified = Coalesce(Subquery(documents.values("changed")), "created")
-        rows = Bucket.objects.filter(tenant_id=tenant).values_list(
-            "id", "name", "container_name", modified
+        rows = (
+            directory.listed()
+            .filter(tenant_id=tenant)
+            .values_list("id", "name", "container_name", modified)
         )
         by_name = {row[2] or row[1]: row for row in sorted(rows, key=lambda row: bool(row[2]))}
         totals = usage.of_buckets(row[0] for row in by_name.values())
+        totals |= {bucket_id: usage.Totals(**counted) for bucket_id, counted in remote.items()}
         entries = [
             ContainerEntry(name, changed, totals[bucket_id].objects, totals[bucket_id].bytes)
             for name, (bucket_id, _, _, changed) in sorted(by_name.items())

@@ -34,6 +34,7 @@ from objects.engine import containers as queries
 from objects.engine.containers import ListedObject as ListedObject
 from objects.engine.containers import ListQuery as ListQuery
 from objects.metadata.found import Found, Question
+from objects.services import other_cells
 from objects.services.reports import usage
 from objects.store import Store
 from tenants import audit
@@ -73,6 +74,13 @@ async def find_bucket(store: Store, tenant: UUID, container: str) -> str | None:
     return await queries.bucket_name(store, tenant, container)
 
 
+def partners_of(container: str) -> list[str]:
+    """The containers that clients would use with this one for large objects."""
+    if container.endswith(_SEGMENTS_SUFFIXES):
+        return [container[: -len(_SEGMENTS_SUFFIXES[0])]]
+    return [container + suffix for suffix in _SEGMENTS_SUFFIXES]
+
+
 async def bucket_name(store: Store, who: Requester, tenant: UUID | None, container: str) -> str:
     """The bucket behind a container. Only its own tenant learns that there is none."""
     name = None if tenant is None else await queries.bucket_name(store, tenant, container)
@@ -93,6 +101,7 @@ async def create(
     for _ in range(_ATTEMPTS):
         # Before the map is read, or a bucket that the tenant has just created would be shadowed.
         is_free = is_usable and (await store.look(Question(None, container))).bucket is None
+        is_free = is_free and not await other_cells.homes_elsewhere(store, [container])
         if (name := await queries.bucket_name(store, tenant, container)) is not None:
             await authorization.authorize(store, who, "CreateBucket", name)
             if changes != Changes():

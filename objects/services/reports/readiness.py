@@ -13,6 +13,7 @@ from time import monotonic
 import psycopg
 from redis.exceptions import RedisError
 
+from core import namespace
 from core.errors import ConfigurationError, StoreError
 from core.settings.redis_url import RedisAddress
 from core.wording import counted
@@ -45,6 +46,8 @@ class Readiness:
         """Why this gateway cannot serve; empty when it can."""
         if self.is_being_replaced:
             return ["writes keep failing in this worker; it is being replaced"]
+        if namespace.shared is not None and namespace.shared.is_isolated:
+            return ["this cell has been cut off from the namespace's directory for too long"]
         async with self._lock:
             if monotonic() - self._asked_at >= _REMEMBER_S:
                 found = await asyncio.gather(self.storage_problem(), self._delivery())

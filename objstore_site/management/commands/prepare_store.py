@@ -20,8 +20,12 @@ from django.db.migrations.executor import MigrationExecutor
 
 from buckets.default_policy import apply_setting
 from core.config import Config, config
+from core.namespace import JOINED_FILE
 from jobs import partitions
+from objstore_namespace.directory import tables
+from objstore_namespace.models import Namespace
 from objstore_site import functions
+from objstore_site.cell.first_credentials import SHARED
 from objstore_site.hosts import membership, shared_settings
 from objstore_site.hosts.network import bracketed
 from objstore_site.local import credentials
@@ -90,6 +94,14 @@ class Command(BaseCommand):
         if membership.has_joined(current.home):
             return  # the first host keeps the first key and the admin's password
         known = credentials.read(home.credentials)
+        if (namespace := Namespace.objects.first()) is not None:
+            tables.install()
+            home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
+            (home.run / JOINED_FILE).touch()
+            if namespace.directory != namespace.cell:
+                own = {"endpoint": credentials.endpoint(current), "region": current.s3.region}
+                credentials.write(home.credentials, dict.fromkeys(SHARED, "") | known | own)
+                return  # only the directory changes identities
         access_key, secret_key = _first_key(current, known)
         password, hashed = _admin(current, known)
         wanted = {

@@ -9,6 +9,7 @@ from typing import Any
 from core import clock
 from jobs.catalogue import SWEEP_SESSIONS
 from jobs.step import Step
+from objstore_namespace import membership
 from tenants.iam.models import IamSession
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -20,6 +21,8 @@ KEPT = timedelta(days=1)
 
 @handles(SWEEP_SESSIONS)
 def sweep_sessions(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    if (here := membership.load()) is not None and not here.is_directory:
+        return
     expired = IamSession.objects.filter(expires_at__lt=clock.now() - KEPT)
     deleted = cursor or 0
     while batch := list(expired.values_list("pk", flat=True)[:BATCH]):

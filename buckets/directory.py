@@ -1,0 +1,60 @@
+"""Where buckets meet the namespace: its names, and the role of this cell's copy of a bucket."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Protocol, cast
+
+from django.conf import settings
+from django.db.models import QuerySet
+
+from buckets.models import Bucket, NamespaceEntry
+from core.errors import ServiceUnavailable
+from objstore_django import statements
+
+# The kind of the document that holds the role. A bucket without one is an ordinary, writable home.
+ROLE = "cell_role"
+# The home during the last step of a move. It serves reads only.
+FENCED = "fenced"
+# A copy that is still being filled.
+INCOMING = "incoming"
+# A complete copy that follows its home.
+STANDBY = "standby"
+# The home before a move, until the new one is verified.
+FORMER = "former"
+# The home before a failover, until its last changes have reached the new one.
+DIVERGED = "diverged"
+# Another cell holds the name. This happens only after a directory was lost.
+CONFLICT = "conflict"
+COPIES = frozenset({INCOMING, STANDBY, FORMER, DIVERGED, CONFLICT})
+
+
+class Directory(Protocol):
+    """Each method runs in the transaction of the change, and raises to prevent it."""
+
+    def bucket_created(self, bucket: Bucket) -> None: ...
+
+    def bucket_deleting(self, bucket: Bucket) -> None: ...
+
+    def versioning_suspending(self, bucket: Bucket) -> None: ...
+
+
+def joined() -> Directory | None:
+    """None unless this cell belongs to a namespace."""
+    if not statements.one("SELECT EXISTS (SELECT FROM namespace)"):
+        return None
+    return cast("Directory", import_module(settings.NAMESPACE_DIRECTORY))
+
+
+def listed() -> QuerySet[Bucket] | QuerySet[NamespaceEntry]:
+    """All buckets of the namespace, or else those of this store.
+
+    Both models have `id`, `name`, `container_name`, `tenant`, `region` and `created`.
+    """
+    if joined() is None:
+        return Bucket.objects.all()
+    return NamespaceEntry.objects.exclude(state=NamespaceEntry.State.CREATING)
+
+
+def unavailable(name: str) -> ServiceUnavailable:
+    return ServiceUnavailable(f"The bucket {name} is moving to another cell. Try again shortly.")

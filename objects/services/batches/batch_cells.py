@@ -1,0 +1,69 @@
+"""An item of a batch whose source or destination is in another cell."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import aclosing
+from dataclasses import asdict
+
+from buckets.configuration.encryption import BucketEncryption
+from core.errors import InvalidRequest, NoSuchBucket, PreconditionFailed
+from objects.access import authorization, copies
+from objects.access.requester import Requester
+from objects.engine import copying, writing
+from objects.services import other_cells
+from objects.services.batches.batch_plan import Item, validate
+from objects.services.large_objects.assembly import AssembledBody
+from objects.store import Store
+from objects.values import swift_headers
+from objects.values.draft import Draft
+
+
+async def run(
+    store: Store, who: Requester, item: Item, homes: Mapping[str, str], dry_run: bool
+) -> tuple[str, str | None]:
+    """The item's status, and the id of the version that it made. Its destination's cell runs it."""
+    validate(item)
+    source_cell, cell = homes.get(item.bucket), homes.get(item.destination[0])
+    if item.operation == "move" and source_cell != cell:
+        raise move_refusal()
+    if cell is not None:
+        return await other_cells.connect().run_item(store, who, cell, asdict(item), dry_run)
+    assert source_cell is not None
+    return await _copy_from(store, who, item, source_cell, dry_run)
+
+
+def move_refusal() -> InvalidRequest:
+    return InvalidRequest(
+        "A move is one transaction, so both buckets must be in one cell. Copy, and then delete."
+    )
+
+
+async def _copy_from(
+    store: Store, who: Requester, item: Item, cell: str, dry_run: bool
+) -> tuple[str, str | None]:
+    bucket, key = item.destination
+    target = await authorization.look_up(store, who.credential, bucket)
+    if target.bucket is None:
+        raise NoSuchBucket(bucket_name=bucket)
+    named = copies.Source(bucket=item.bucket, key=item.key, version_id=item.version_id)
+    source = await other_cells.connect().find_source(
+        store, who, cell, named, conditions={}, source_key=None, kind="OBJECT", copies_tags=True
+    )
+    version, default = source.version, target.bucket.configuration.get(BucketEncryption)
+    if item.if_version not in (None, version.id):
+        raise PreconditionFailed("The object was overwritten meanwhile.")
+    if version.size > copying.MAX_COPY_BYTES:
+        raise InvalidRequest("Use a multipart copy for over 5 GiB to another cell.")
+    draft = Draft(
+        headers=swift_headers.without(version.headers, swift_headers.ALL),
+        metadata=version.metadata,
+        tags=version.tags,
+        storage_class=version.storage_class,
+        encryption=None if default and default.algorithm else source.encryption,
+    )
+    copies.require_target(target, who, key, named, draft, None)
+    if dry_run:
+        return "planned", None
+    async with aclosing(AssembledBody(store, source)) as body:
+        return "succeeded", (await writing.put(store, target, key, body, draft)).version_id

@@ -1,0 +1,70 @@
+"""What services ask about buckets whose home is another cell of the namespace."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from importlib import import_module
+from typing import Any, Protocol, cast
+from uuid import UUID
+
+from django.conf import settings
+
+from core.db.pools import MISC
+from core.ranges import ByteRange
+from objects.access.copies import Source
+from objects.access.requester import Requester
+from objects.engine.reading import Reading
+from objects.metadata.found import VersionView
+from objects.store import Store
+from objects.values.envelope import EncryptionRequest
+
+_ELSEWHERE = """
+SELECT name, cell FROM namespace_bucket
+WHERE name = ANY (%s) AND cell <> (SELECT cell FROM namespace)
+"""
+
+
+class RemoteObject(Protocol):
+    """A version in another cell that the requester may copy. That cell decrypts it."""
+
+    version: VersionView
+    # None if its bucket never had versioning.
+    shown_version: str | None
+    encryption: EncryptionRequest | None
+
+    async def open(self, store: Store, part: ByteRange | None = None) -> Reading: ...
+
+
+class OtherCells(Protocol):
+    """The other cell authorizes each of these."""
+
+    async def find_source(
+        self,
+        store: Store,
+        who: Requester,
+        cell: str,
+        source: Source,
+        *,
+        conditions: Mapping[str, str],
+        source_key: bytes | None,
+        kind: str,
+        copies_tags: bool,
+    ) -> RemoteObject: ...
+
+    async def run_item(
+        self, store: Store, who: Requester, cell: str, item: dict[str, Any], dry_run: bool
+    ) -> tuple[str, str | None]:
+        """One item of a batch: its status, and the id of the version that it made."""
+
+    async def totals(self, store: Store, homes: Mapping[UUID, str]) -> dict[UUID, dict[str, int]]:
+        """The usage of buckets, without those whose cell is unreachable. The caller authorizes."""
+
+
+async def homes_elsewhere(store: Store, names: Collection[str]) -> dict[str, str]:
+    """The cells of those buckets that are not at home here."""
+    storable = [name for name in names if "\0" not in name]
+    return dict(await store.lanes.fetch(MISC, _ELSEWHERE, (storable,)))
+
+
+def connect() -> OtherCells:
+    return cast("OtherCells", import_module(settings.NAMESPACE_OBJECTS))

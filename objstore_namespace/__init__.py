@@ -1,0 +1,1 @@
+"""One namespace over several cells: the directory, forwarding, moves and standbys."""

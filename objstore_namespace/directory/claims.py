@@ -1,0 +1,109 @@
+"""A home's side of creating and deleting buckets; `buckets.directory.Directory` describes it.
+
+The directory marks a name before the home commits, and the home settles it afterwards. After a
+crash between the two, `objstore_namespace.reconcile` settles it.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+
+from buckets import directory
+from buckets.models import ENABLED, Bucket, BucketDocument
+from core.errors import InvalidBucketState, StoreError
+from objstore_django import statements
+from objstore_namespace import locks, membership
+from objstore_namespace.directory import names, placement
+from objstore_namespace.membership import Membership
+from objstore_namespace.mirror import mirrors
+from objstore_namespace.models import Holding, Mirror
+from objstore_namespace.transport import calls
+
+log = logging.getLogger(__name__)
+
+
+def bucket_created(bucket: Bucket) -> None:
+    bucket.refresh_from_db()
+    here = claim(bucket)
+    if standby := placement.standby_for(here, dict(statements.rows(placement.FILLS))):
+        bucket.versioning = ENABLED
+        bucket.save(update_fields=["versioning"])
+        mirrors.start(bucket, standby, Mirror.Purpose.STANDBY)
+
+
+def claim(bucket: Bucket) -> Membership:
+    """Reserve the name of a bucket that the caller's transaction has stored."""
+    here = membership.require()
+    locks.hold(f"name {bucket.name}")
+    calls.call_directory(here, names.claim_name, bucket=describe(here, bucket))
+    _settle_after_commit(bucket.name, bucket.id)
+    return here
+
+
+def bucket_deleting(bucket: Bucket) -> None:
+    here = membership.require()
+    own = Mirror.objects.filter(bucket_id=bucket.id)
+    if own.filter(purpose=Mirror.Purpose.WATCH).exists():
+        raise InvalidBucketState("The bucket's move is still being verified. Try again later.")
+    locks.hold(f"name {bucket.name}")
+    identity: dict[str, Any] = {"name": bucket.name, "bucket_id": bucket.id, "cell": here.cell}
+    calls.call_directory(here, names.retire_name, **identity)
+    for mirror in own:
+        mirrors.drop_other_copy(mirror)
+    Holding.objects.filter(bucket_id=bucket.id).delete()
+    _settle_after_commit(bucket.name, bucket.id)
+
+
+def versioning_suspending(bucket: Bucket) -> None:
+    if mirrors.standby_of(bucket.id) is not None:
+        raise InvalidBucketState(
+            "A bucket with a standby needs versioning.", bucket_name=bucket.name
+        )
+
+
+def describe(here: Membership, bucket: Bucket) -> names.Described:
+    return {
+        "name": bucket.name,
+        "id": bucket.id,
+        "tenant_id": bucket.tenant_id,
+        "container_name": bucket.container_name,
+        "region": bucket.region,
+        "created": bucket.created,
+        "cell": here.cell,
+        "epoch": mirrors.epoch_of(bucket.id),
+    }
+
+
+def settle(name: str, absent_id: UUID | None) -> dict[str, Any] | None:
+    """Tell the directory whether the bucket is here. Returns the directory's entry."""
+    with locks.held(f"name {name}"):
+        here, bucket = membership.require(), Bucket.objects.filter(name=name).first()
+        if bucket is not None:
+            roles = BucketDocument.objects.filter(bucket=bucket, kind=directory.ROLE)
+            if roles.filter(body__in=directory.COPIES - {directory.CONFLICT}).exists():
+                absent_id = None if bucket.id == absent_id else absent_id
+                bucket = None
+        described = None if bucket is None else describe(here, bucket)
+        found: dict[str, Any] | None = calls.call_directory(
+            here,
+            names.settle_name,
+            name=name,
+            cell=here.cell,
+            bucket=described,
+            absent_id=absent_id,
+        )
+        return found
+
+
+def _settle_after_commit(name: str, bucket_id: UUID) -> None:
+    def run() -> None:
+        try:
+            settle(name, bucket_id)
+        except StoreError as error:
+            log.warning("Bucket name is not settled yet", extra={"bucket": name, "why": str(error)})
+
+    transaction.on_commit(run)

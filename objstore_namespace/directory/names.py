@@ -1,0 +1,182 @@
+"""The directory's operations on bucket names. Each name has one home, and an epoch that counts its
+changes of home. A call may be repeated, or arrive late.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.db import IntegrityError, transaction
+from django.db.models import F, Q
+from django.db.models.functions import Now
+
+from buckets.models import NamespaceEntry
+from core.config import config
+from core.errors import (
+    BucketAlreadyExists,
+    BucketAlreadyOwnedByYou,
+    NoSuchEntity,
+    OperationAborted,
+    TooManyBuckets,
+)
+from objstore_namespace import locks, membership
+from objstore_namespace.directory import propagation
+from objstore_namespace.transport import calls
+from objstore_namespace.transport.calls import operation
+from tenants import audit
+from tenants.models import Tenant
+
+State = NamespaceEntry.State
+# A bucket as its home describes it: the fields of `NamespaceEntry` that the home knows.
+Described = dict[str, Any]
+_SHOWN = ("name", "id", "cell", "standby", "epoch", "failed_from")
+
+
+@operation
+@transaction.atomic
+def claim_name(bucket: Described) -> None:
+    """Reserve the name for a bucket that its home is about to commit."""
+    _require_directory()
+    name = bucket["name"]
+    if not Tenant.objects.select_for_update(no_key=True).filter(pk=bucket["tenant_id"]).exists():
+        raise NoSuchEntity("The tenant has been deleted.")
+    entry = _locked(name)
+    # The home has no such bucket, so its own entry is a leftover, unless a standby has the data.
+    if entry is not None and (entry.cell != bucket["cell"] or entry.standby):
+        if entry.state != State.ACTIVE:
+            raise OperationAborted(f"The bucket {name} is being created or deleted. Try again.")
+        is_own = str(entry.tenant_id) == bucket["tenant_id"]
+        raise (BucketAlreadyOwnedByYou if is_own else BucketAlreadyExists)(bucket_name=name)
+    others = NamespaceEntry.objects.filter(tenant_id=bucket["tenant_id"]).exclude(name=name)
+    if others.count() >= config().limits.buckets:
+        raise TooManyBuckets()
+    container = bucket["container_name"] or name
+    if others.filter(Q(container_name=container) | Q(name=container, container_name=None)).exists():
+        raise BucketAlreadyExists(bucket_name=name)
+    NamespaceEntry(**bucket, state=State.CREATING, changed=Now()).save()
+
+
+@operation
+@transaction.atomic
+def retire_name(name: str, bucket_id: str, cell: str) -> None:
+    """Before the home deletes a bucket. If it crashes, the mark tells it to settle the name."""
+    _require_directory()
+    entry = _locked(name)
+    if entry is not None and (str(entry.id), entry.cell) != (bucket_id, cell):
+        raise OperationAborted(f"The bucket {name} is now in the cell {entry.cell}.")
+    NamespaceEntry.objects.filter(name=name).update(state=State.DELETING, changed=Now())
+
+
+@operation
+def settle_name(
+    name: str, cell: str, bucket: Described | None, absent_id: str | None
+) -> dict[str, Any] | None:
+    """Record that the cell is the home of `bucket`, or does not have the bucket `absent_id`.
+
+    Returns the entry as it is then, which names another cell if that has the better claim.
+    """
+    with transaction.atomic():
+        _require_directory()
+        entry = _locked(name)
+        if bucket is not None:
+            _register(entry, bucket)
+        elif absent_id is not None:
+            # A home that has lost a bucket must not free the name while a standby has the data.
+            own = NamespaceEntry.objects.filter(name=name, id=absent_id, cell=cell)
+            own.filter(~Q(state=State.ACTIVE) | Q(standby="")).delete()
+    propagation.propagate()
+    return _shown(name)
+
+
+@operation
+def set_standby(name: str, bucket_id: str, cell: str, epoch: int, standby: str) -> None:
+    """Only a complete copy is recorded as the standby."""
+    with transaction.atomic():
+        _require_directory()
+        entries = NamespaceEntry.objects.filter(name=name, id=bucket_id, cell=cell, epoch=epoch)
+        if not entries.update(standby=standby):
+            raise OperationAborted(f"The cell {cell} is no longer the home of {name}.")
+        entries.exclude(failed_from=standby).update(failed_from="")
+    propagation.propagate()
+
+
+@operation
+def confirm_home(name: str, bucket_id: str, cell: str, epoch: int) -> None:
+    _require_directory()
+    if not NamespaceEntry.objects.filter(name=name, id=bucket_id, cell=cell, epoch=epoch).exists():
+        raise OperationAborted(f"The cell {cell} is no longer the home of {name}.")
+
+
+@operation
+def hand_over(name: str, bucket_id: str, cell: str, epoch: int, to: str) -> dict[str, Any] | None:
+    """The switch of a move. Returns the entry, whether or not it still named `cell`."""
+    with transaction.atomic():
+        here = _require_directory()
+        entry = _locked(name)
+        if entry and (str(entry.id), entry.cell) == (bucket_id, cell) and entry.epoch <= epoch:
+            entry.cell, entry.region, entry.epoch = to, here.find(to).region, epoch + 1
+            entry.standby = "" if entry.standby == to else entry.standby
+            entry.failed_from, entry.state = "", State.ACTIVE
+            entry.save()
+            audit.record("system", "bucket.moved", name, tenant_id=entry.tenant_id, cell=to)
+    return _shown(name)
+
+
+@operation
+def fail_over(cell: str, actor: str) -> dict[str, Any]:
+    """Make each standby of the cell's buckets their home."""
+    with transaction.atomic():
+        here = _require_directory()
+        here.find(cell)
+        homed = NamespaceEntry.objects.filter(cell=cell)
+        moved = 0
+        for standby in here.cells.values():
+            moved += homed.filter(standby=standby.name).update(
+                cell=standby.name,
+                region=standby.region,
+                standby="",
+                failed_from=cell,
+                epoch=F("epoch") + 1,
+                state=State.ACTIVE,
+            )
+        audit.record(actor, "namespace.failover", cell, buckets=moved)
+        left = homed.order_by("name").values_list("name", flat=True)
+        return {"buckets": moved, "without_standby": left.count(), "examples": list(left[:20])}
+
+
+def _register(entry: NamespaceEntry | None, bucket: Described) -> None:
+    if entry is not None:
+        is_same = str(entry.id) == bucket["id"]
+        if is_same and entry.epoch > bucket["epoch"]:
+            return
+        if entry.cell != bucket["cell"] and not (is_same and entry.epoch < bucket["epoch"]):
+            return
+    if not Tenant.objects.filter(pk=bucket["tenant_id"]).exists():
+        return
+    kept = {}
+    if entry is not None and (str(entry.id), entry.cell) == (bucket["id"], bucket["cell"]):
+        kept = {"standby": entry.standby, "failed_from": entry.failed_from}
+    try:
+        with transaction.atomic():
+            NamespaceEntry(**bucket, **kept, state=State.ACTIVE, changed=Now()).save()
+    except IntegrityError:
+        # Another cell has taken its container name, so Swift clients see it under its own name.
+        unmapped = bucket | {"container_name": None}
+        NamespaceEntry(**unmapped, **kept, state=State.ACTIVE, changed=Now()).save()
+
+
+def _require_directory() -> membership.Membership:
+    here = membership.require()
+    if not here.is_directory:
+        raise calls.directory_unavailable(here)
+    return here
+
+
+def _locked(name: str) -> NamespaceEntry | None:
+    locks.hold(f"entry {name}")
+    return NamespaceEntry.objects.select_for_update().filter(name=name).first()
+
+
+def _shown(name: str) -> dict[str, Any] | None:
+    found = NamespaceEntry.objects.filter(name=name).values(*_SHOWN).first()
+    return None if found is None else {**found, "id": str(found["id"])}

@@ -1,0 +1,129 @@
+"""This cell's place in the namespace, as one immutable value."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import NamedTuple
+
+import orjson
+from django.conf import settings
+
+from core import crypto, namespace
+from core.config import config
+from core.errors import InvalidRequest, NoSuchEntity
+from objstore_django import statements
+
+SNAPSHOT = """
+SELECT json_build_object(
+    'id', n.id, 'secret', encode(n.secret, 'hex'), 'cell', n.cell, 'directory', n.directory,
+    'term', n.term, 'version', coalesce(s.origin || '/' || s.position, ''),
+    'silent_s', coalesce(extract(epoch FROM now() - s.synced), 0),
+    'cells', (SELECT coalesce(json_agg(c), '[]') FROM namespace_cell c))::text
+FROM namespace n LEFT JOIN namespace_state s ON true
+"""
+
+
+class CellView(NamedTuple):
+    name: str
+    region: str
+    addresses: tuple[str, ...]
+    accepts_buckets: bool = True
+    default_standby: str = ""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Membership:
+    """`version` changes with each change of the directory's rows in this cell."""
+
+    id: str
+    secret: bytes = field(repr=False)
+    cell: str
+    directory: str
+    term: int
+    version: str
+    silent_s: float
+    cells: Mapping[str, CellView]
+    # The directory has been silent for longer than the setting allows.
+    is_isolated: bool
+
+    @property
+    def is_directory(self) -> bool:
+        return self.cell == self.directory
+
+    @property
+    def others(self) -> list[str]:
+        return sorted(self.cells.keys() - {self.cell})
+
+    def key(self, purpose: str) -> bytes:
+        return hmac.digest(self.secret, purpose.encode(), "sha256")
+
+    def find(self, name: str) -> CellView:
+        if name not in self.cells:
+            known = ", ".join(sorted(self.cells))
+            raise NoSuchEntity(f"There is no cell {name[:64]!r}. The cells are {known}.")
+        return self.cells[name]
+
+
+# In processes that serve requests; `publish` sets it.
+current: Membership | None = None
+
+
+def parse(snapshot: str | None) -> Membership | None:
+    if snapshot is None:
+        return None
+    found = orjson.loads(snapshot)
+    cells = {
+        row["name"]: CellView(
+            row["name"],
+            row["region"],
+            tuple(row["addresses"]),
+            row["accepts_buckets"],
+            row["default_standby"],
+        )
+        for row in found.pop("cells")
+    }
+    secret = _opened(found.pop("secret"), found["id"])
+    limit_s = config().namespace.max_isolation_s
+    is_isolated = found["cell"] != found["directory"] and 0 < limit_s < found["silent_s"]
+    return Membership(secret=secret, cells=cells, is_isolated=is_isolated, **found)
+
+
+def load() -> Membership | None:
+    """As the database has it now. Blocking."""
+    return parse(statements.one(SNAPSHOT))
+
+
+def require() -> Membership:
+    if (here := load()) is None:
+        raise InvalidRequest(
+            "This store belongs to no namespace. Run `objstore namespace init` or"
+            " `objstore namespace join`."
+        )
+    return here
+
+
+def publish(here: Membership | None) -> None:
+    """Make it the membership that this process serves requests with."""
+    global current
+    current = here
+    if here is None:
+        namespace.shared = None
+        return
+    regions = frozenset(cell.region for cell in here.cells.values())
+    namespace.shared = namespace.Shared(regions, here.key("presigned URLs"), here.is_isolated)
+    # Django signs messages and checks sessions with this key, also those of another cell's users.
+    if (shared_key := here.key("console").hex()) != settings.SECRET_KEY:
+        settings.SECRET_KEY_FALLBACKS = [settings.SECRET_KEY]
+        settings.SECRET_KEY = shared_key
+
+
+def seal(secret: bytes, namespace_id: object) -> bytes:
+    return crypto.seal(secret, f"namespace:{namespace_id}")
+
+
+@lru_cache(maxsize=4)
+def _opened(sealed_hex: str, namespace_id: str) -> bytes:
+    return crypto.open_sealed(bytes.fromhex(sealed_hex), f"namespace:{namespace_id}")

@@ -1,0 +1,1 @@
+"""Copies of a bucket in another cell, for moves and standbys."""

@@ -1,0 +1,169 @@
+"""What a cell does to its copy of a bucket as a whole, when the bucket's home asks."""
+
+from __future__ import annotations
+
+from typing import Any
+from uuid import UUID, uuid4
+
+from django.db import IntegrityError, transaction
+
+from buckets import control
+from buckets.directory import COPIES, INCOMING, STANDBY
+from buckets.models import Bucket, NamespaceEntry
+from core.config import config
+from core.errors import InvalidBucketState, OperationAborted, StoreError
+from objstore_django import statements
+from objstore_namespace import membership
+from objstore_namespace.mirror import items, roles, settings, tracking
+from objstore_namespace.mirror.settings import Settings
+from objstore_namespace.models import Holding, Mirror, PendingItem
+from objstore_namespace.transport.calls import operation
+
+_FOLLOWERS = (INCOMING, STANDBY)
+
+
+@operation
+def check_settings(bucket_settings: Settings) -> list[str]:
+    """What this cell lacks to be the bucket's home."""
+    tenant_id = UUID(bucket_settings["bucket"]["tenant_id"])
+    found = settings.missing(tenant_id, bucket_settings["documents"] | bucket_settings["dormant"])
+    try:
+        control.storage_columns(tenant_id, bucket_settings["storage_policy"])
+    except StoreError:
+        found.append(f"the drives for the storage policy {bucket_settings['storage_policy']}")
+    return found
+
+
+@operation
+def begin_mirroring(
+    home: str, epoch: int, standby: str, bucket_settings: Settings
+) -> dict[str, Any]:
+    """Create or update the copy, and issue the ticket without which nothing writes to it.
+
+    An earlier run of the mirror, whose requests may still be under way, loses its own.
+    """
+    name, bucket_id = (bucket_settings["bucket"][field] for field in ("name", "id"))
+    if not NamespaceEntry.objects.filter(name=name, id=bucket_id, cell=home, epoch=epoch).exists():
+        raise OperationAborted(f"The directory does not name {home} as the home of {name} yet.")
+    with transaction.atomic():
+        if not Bucket.objects.filter(pk=bucket_id).exists():
+            _create(bucket_settings)
+        with roles.locked(bucket_id) as (bucket, role):
+            holding, ticket = Holding.objects.filter(pk=bucket_id, epoch__lte=epoch), uuid4()
+            if role not in _FOLLOWERS or not holding.exists():
+                raise OperationAborted(f"The earlier copy of {name} there is not merged yet.")
+            holding.update(epoch=epoch, ticket=ticket, home=home, home_standby=standby)
+            settings.apply(bucket, bucket_settings)
+            incarnation = Holding.objects.get(pk=bucket_id).incarnation
+    return {
+        "ticket": ticket,
+        "incarnation": f"{statements.one('SELECT namespace_incarnation()')} {incarnation}",
+        "missing": check_settings(bucket_settings),
+    }
+
+
+@operation
+def begin_merging(bucket_id: str) -> dict[str, Any]:
+    """At the present home. Afterwards its record of deleted versions is up to date."""
+    holding = Holding.objects.filter(pk=bucket_id).first()
+    if holding is None or roles.role_of(holding.pk) in COPIES:
+        raise OperationAborted("The bucket's new home is not open yet.")
+    tracking.record_changes()
+    incarnation = f"{statements.one('SELECT namespace_incarnation()')} {holding.incarnation}"
+    return {"ticket": None, "incarnation": incarnation, "missing": []}
+
+
+@operation
+def compare_versions(
+    bucket_id: str,
+    after: items.Row,
+    last: items.Row | None,
+    fingerprints: dict[str, str],
+    limit: int,
+) -> dict[str, Any]:
+    """Which versions of a range differ, and which only this copy has."""
+    rows = items.version_range(bucket_id, after, last, limit)
+    own = {row["id"]: items.fingerprint(row) for row in rows}
+    return {
+        "different": [id_ for id_, theirs in fingerprints.items() if own.get(id_) != theirs],
+        "extra": [(row["id"], row["key"]) for row in rows if row["id"] not in fingerprints],
+        # Where the comparison must go on, if this copy has more in the range.
+        "stopped_at": {name: rows[-1][name] for name in ("key", "rank")}
+        if len(rows) == limit
+        else None,
+    }
+
+
+@operation
+def list_uploads(bucket_id: str, after: str, limit: int) -> list[tuple[str, str]]:
+    return items.upload_ids(bucket_id, after, limit)
+
+
+@operation
+def complete_standby(bucket_id: UUID, ticket: str) -> None:
+    """The copy has everything, and may answer reads while its home is unreachable."""
+    with roles.locked(bucket_id) as (bucket, role):
+        if not Holding.objects.filter(pk=bucket_id, ticket=ticket).exists():
+            raise OperationAborted("Another run has taken over the mirror.")
+        if role == INCOMING:
+            roles.set_role(bucket, STANDBY)
+
+
+@operation
+def remove_copy(bucket_id: UUID, epoch: int | None) -> bool:
+    """Remove a part of the copy; true when none is left for the caller to remove."""
+    if not Bucket.objects.filter(pk=bucket_id).exists():
+        return True
+    with roles.locked(bucket_id) as (bucket, role):
+        entry = NamespaceEntry.objects.filter(id=bucket_id).first()
+        holding = Holding.objects.filter(pk=bucket_id).first()
+        if holding is None or (entry is None and role not in COPIES):
+            return True
+        if epoch is not None and holding.epoch > epoch:
+            return True  # it follows a later home by now
+        if role not in _FOLLOWERS:
+            raise OperationAborted(f"The copy of {bucket.name} there is not merged yet.")
+        if entry is not None and entry.epoch > (holding.epoch if epoch is None else epoch):
+            return True  # it is about to become the home
+        if entry is not None and entry.standby == membership.require().cell:
+            raise OperationAborted(f"The directory still counts on that copy of {bucket.name}.")
+        Holding.objects.filter(pk=bucket_id).update(ticket=None, incarnation=uuid4())
+        roles.set_role(bucket, INCOMING)
+        return roles.remove_some(bucket.id, _FOLLOWERS)
+
+
+@operation
+def end_watching(bucket_id: str, cell: str) -> None:
+    Mirror.objects.filter(bucket_id=bucket_id, cell=cell, purpose=Mirror.Purpose.WATCH).delete()
+
+
+def changed_here(bucket_id: str, rows: list[items.Row]) -> set[str]:
+    """At a new home: the ids of those rows which a client has deleted or replaced since."""
+    mirrors = Mirror.objects.filter(bucket_id=bucket_id).values("id")
+    pending = PendingItem.objects.filter(mirror__in=mirrors)
+    by_id = pending.filter(item_id__in=[row["id"] for row in rows]).values_list(
+        "item_id", flat=True
+    )
+    null_rows = [row for row in rows if row.get("is_null")]
+    written = pending.filter(kind=PendingItem.VERSION, key__in=[row["key"] for row in null_rows])
+    keys = set(written.values_list("key", flat=True)) if null_rows else set()
+    if keys and Bucket.objects.filter(pk=bucket_id, versioning="Enabled").exists():
+        keys = set()  # nothing replaces a null version there
+    return {str(id_) for id_ in by_id} | {row["id"] for row in null_rows if row["key"] in keys}
+
+
+def _create(bucket_settings: Settings) -> None:
+    columns = bucket_settings["bucket"]
+    storage = control.storage_columns(columns["tenant_id"], bucket_settings["storage_policy"])
+    try:
+        with transaction.atomic():
+            bucket = Bucket.objects.create(**columns, **storage, region=config().s3.region)
+    except IntegrityError:
+        raise InvalidBucketState(
+            f"That cell still has another bucket or container named {columns['name']}."
+        ) from None
+    # An earlier copy of the same bucket may have left changes of its usage behind.
+    statements.changed("DELETE FROM usage_delta WHERE bucket_id = %s", bucket.id)
+    statements.changed("DELETE FROM usage WHERE bucket_id = %s", bucket.id)
+    Holding.objects.create(bucket_id=bucket.id)
+    roles.set_role(bucket, INCOMING)

@@ -1,0 +1,114 @@
+"""Versions and uploads as they travel between cells, and how two cells compare them. Blocking."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection
+from typing import Any
+from uuid import UUID
+
+import orjson
+
+from objects.engine.parts import STAGED_HEADER
+from objstore_django import statements
+
+Row = dict[str, Any]
+
+# A larger version travels in pieces of this size, and an interrupted transfer keeps them.
+PIECE_BYTES = 16 << 20
+# What two copies of a version have in common for good, and what may change.
+FIXED = ("key", "is_marker", "size", "etag", "checksums", "parts", "last_modified", "is_null")
+MUTABLE = (
+    "rank", "headers", "metadata", "tags", "acl", "owner_id", "lock_mode", "lock_until",
+    "lock_hold", "hold_changed_at", "amended_at", "replication", "ordinal", "source_id",
+    "storage_class",
+)  # fmt: skip
+_PART_FIELDS = ("number", "size", "etag", "checksums", "last_modified")
+
+# A version that is queued for another class counts as being in it.
+_VERSION = """(
+    to_jsonb(v) - '{bucket_id, is_latest, storage_policy, tiering}'::text[] || jsonb_build_object(
+        'storage_class', CASE WHEN v.tiering ? 'target' AND NOT v.tiering ? 'next_level'
+                              THEN v.tiering ->> 'target' ELSE v.storage_class END))::text"""
+_VERSIONS = f"""
+SELECT {_VERSION} FROM version v WHERE v.id = ANY (%s::uuid[]) AND (v.bucket_id = %s) IS TRUE
+"""
+_VERSION_RANGE = f"""
+SELECT {_VERSION} FROM version v
+WHERE v.bucket_id = %(bucket)s AND (v.key, v.rank) > (%(key)s, %(rank)s)
+  AND (%(last_key)s::text IS NULL OR (v.key, v.rank) <= (%(last_key)s, %(last_rank)s))
+ORDER BY v.key, v.rank LIMIT %(limit)s
+"""
+_UPLOAD = f"""
+SELECT (to_jsonb(u) - '{{bucket_id, storage_policy}}'::text[] || jsonb_build_object('sent_parts', (
+    SELECT coalesce(jsonb_agg(to_jsonb(p) - 'seq' ORDER BY p.number), '[]')
+    FROM part p WHERE p.upload_id = u.id)))::text
+FROM upload u WHERE u.state = 'open' AND NOT u.headers ? '{STAGED_HEADER}' AND u.bucket_id = %s
+"""
+_UPLOAD_IDS = f"""
+SELECT id, key FROM upload
+WHERE bucket_id = %s AND state = 'open' AND NOT headers ? '{STAGED_HEADER}' AND id > %s
+ORDER BY id LIMIT %s
+"""
+_HAVE_NULL = """
+SELECT k FROM unnest(%s::text[]) k WHERE EXISTS (SELECT FROM null_version(%s, k))
+"""
+_POSITION_IN_SECOND = """
+SELECT count(*) FROM version WHERE bucket_id = %s AND key = %s AND rank > %s AND last_modified = %s
+"""
+
+
+def versions(bucket_id: UUID | str, ids: Collection[UUID | str]) -> dict[str, Row]:
+    return {row["id"]: row for row in _parsed(_VERSIONS, list(ids), bucket_id)} if ids else {}
+
+
+def uploads(bucket_id: UUID | str, ids: Collection[UUID | str]) -> dict[str, Row]:
+    """Those that are open, each with its `sent_parts`."""
+    query = f"{_UPLOAD} AND u.id = ANY (%s::uuid[])"
+    return {row["id"]: row for row in _parsed(query, bucket_id, list(ids))} if ids else {}
+
+
+def version_range(bucket_id: UUID | str, after: Row, last: Row | None, limit: int) -> list[Row]:
+    """The versions after one position, up to and including another."""
+    bounds = {"last_key": last and last["key"], "last_rank": last and last["rank"]}
+    start = {"key": after["key"], "rank": after["rank"]}
+    return _parsed(_VERSION_RANGE, bucket=bucket_id, limit=limit, **start, **bounds)
+
+
+def upload_ids(bucket_id: UUID | str, after: str, limit: int) -> list[tuple[str, str]]:
+    return [(str(id_), key) for id_, key in statements.rows(_UPLOAD_IDS, bucket_id, after, limit)]
+
+
+def keys_with_null_version(bucket_id: UUID, keys: Collection[str]) -> set[str]:
+    return {key for (key,) in statements.rows(_HAVE_NULL, list(keys), bucket_id)} if keys else set()
+
+
+def ordinal_of(bucket_id: UUID, row: Row) -> int:
+    """Its place among its key's versions of the same second, by which histories are merged."""
+    if row["ordinal"] is not None:
+        return int(row["ordinal"])
+    place = (bucket_id, row["key"], row["rank"], row["last_modified"])
+    return int(statements.one(_POSITION_IN_SECOND, *place))
+
+
+def content(row: Row) -> list[Any]:
+    """Equal if the two rows stand for the same stored bytes."""
+    return [*(row[name] for name in FIXED), (row["encryption"] or {}).get("id")]
+
+
+def fingerprint(row: Row) -> str:
+    described = [content(row), [row[name] for name in MUTABLE]]
+    encoded = orjson.dumps(described, option=orjson.OPT_SORT_KEYS)
+    return hashlib.blake2b(encoded, digest_size=16).hexdigest()
+
+
+def part_content(part: Row) -> list[Any]:
+    return [part[name] for name in _PART_FIELDS]
+
+
+def stored_size(row: Row) -> int:
+    return int(row["encryption"].get("stored_size", 0) if row["encryption"] else row["size"])
+
+
+def _parsed(query: str, *parameters: Any, **named: Any) -> list[Row]:
+    return [orjson.loads(text) for (text,) in statements.rows(query, *parameters, **named)]

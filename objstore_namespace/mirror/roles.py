@@ -1,0 +1,116 @@
+"""Changes of what this cell's copy of a bucket is. Each holds the bucket's lock exclusively, so a
+write commits before it or is refused after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+from uuid import UUID
+
+from django.db.models.functions import Now
+
+from buckets import control
+from buckets.directory import DIVERGED, FENCED, INCOMING, ROLE, STANDBY
+from buckets.models import Bucket, BucketDocument, NamespaceEntry
+from core import failpoints
+from objstore_django import statements
+from objstore_namespace.mirror import mirrors, settings
+from objstore_namespace.models import Holding, Mirror
+from tenants import audit
+
+# The role of a writable home.
+HOME = ""
+REMOVE_AT_ONCE = 500
+
+ACTIVATING = failpoints.declare(
+    "namespace.activating", point="move", doc="The directory names the new home, which is not open."
+)
+
+
+def role_of(bucket_id: UUID) -> str:
+    roles = BucketDocument.objects.filter(bucket_id=bucket_id, kind=ROLE)
+    return roles.values_list("body", flat=True).first() or HOME
+
+
+@contextmanager
+def locked(bucket_id: UUID) -> Iterator[tuple[Bucket, str]]:
+    """The bucket and its role, in a transaction."""
+    with control.locked(bucket_id, in_any_role=True) as bucket:
+        yield bucket, role_of(bucket_id)
+
+
+def set_role(bucket: Bucket, role: str) -> int:
+    """Under the bucket's lock. Returns a number that no other change of role has."""
+    roles = BucketDocument.objects.filter(bucket=bucket, kind=ROLE)
+    if role == HOME:
+        roles.delete()
+        return 0
+    roles.update_or_create(bucket=bucket, kind=ROLE, defaults={"body": role, "changed": Now()})
+    return roles.values_list("revision", flat=True).get()
+
+
+def lift_fence(bucket_id: UUID, fence: int) -> None:
+    with locked(bucket_id) as (bucket, _):
+        if has_fence(bucket_id, fence):
+            set_role(bucket, HOME)
+
+
+def has_fence(bucket_id: UUID, fence: int) -> bool:
+    documents = BucketDocument.objects.filter(bucket_id=bucket_id, kind=ROLE)
+    return documents.filter(body=FENCED, revision=fence).exists()
+
+
+def activate(entry: NamespaceEntry) -> None:
+    """Open a copy that the directory has made the home."""
+    ACTIVATING.hit()
+    with locked(entry.id) as (bucket, role):
+        holding = Holding.objects.get(pk=bucket.id)
+        if role not in (INCOMING, STANDBY) or holding.epoch >= entry.epoch:
+            return
+        Holding.objects.filter(pk=bucket.id).update(epoch=entry.epoch, ticket=None)
+        Bucket.objects.filter(pk=bucket.pk).update(region=entry.region)
+        set_role(bucket, HOME)
+        settings.resume(bucket)
+        # The tenant's usage in this cell now includes the bucket.
+        statements.changed(
+            "DELETE FROM quota_bound WHERE id IN (%s, %s)", bucket.tenant_id, bucket.id
+        )
+        standby = entry.failed_from or holding.home_standby
+        if standby == entry.cell:
+            standby = holding.home
+        if standby:
+            mirrors.start(bucket, standby, Mirror.Purpose.STANDBY)
+        if holding.home != standby:
+            mirrors.start(bucket, holding.home, Mirror.Purpose.WATCH)
+        about: dict[str, Any] = {"tenant_id": bucket.tenant_id, "former_home": holding.home}
+        audit.record("system", "bucket.activate", bucket.name, **about)
+
+
+def diverge(entry: NamespaceEntry) -> None:
+    """Close a home that the directory has replaced, and send the new one what it lacks."""
+    with locked(entry.id) as (bucket, role):
+        if role in (INCOMING, STANDBY) or mirrors.epoch_of(bucket.id) >= entry.epoch:
+            return
+        others = Mirror.objects.filter(bucket_id=bucket.id).exclude(cell=entry.cell)
+        others.exclude(purpose=Mirror.Purpose.MOVE).delete()
+        for abandoned_move in others:
+            mirrors.drop_other_copy(abandoned_move)
+        mirrors.start(bucket, entry.cell, Mirror.Purpose.MERGE, keeps_copy=False)
+        Holding.objects.filter(pk=bucket.id).update(epoch=entry.epoch, home=entry.cell)
+        set_role(bucket, DIVERGED)
+        settings.suspend(bucket)
+        audit.record("system", "bucket.diverge", bucket.name, tenant_id=bucket.tenant_id)
+
+
+def remove_some(bucket_id: UUID, roles: tuple[str, ...]) -> bool:
+    """Remove a part of a copy that has one of these roles. Returns whether it is gone."""
+    with locked(bucket_id) as (bucket, role):
+        assert role in roles, role
+        if statements.one("SELECT mirror_remove_some(%s, %s)", bucket_id, REMOVE_AT_ONCE):
+            return False
+        audit.record("system", "bucket.remove_copy", bucket.name, tenant_id=bucket.tenant_id)
+        bucket.delete()
+        Holding.objects.filter(pk=bucket_id).delete()
+        return True

@@ -1,0 +1,298 @@
+"""One run of a mirror: sends its pending items, and compares the two copies a page at a time.
+
+An item is sent as it is when its turn comes, so the order of items does not matter.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Iterable, Iterator
+from contextlib import aclosing
+from datetime import timedelta
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import F, Q, QuerySet
+
+from buckets.models import Bucket
+from core import clock, failpoints
+from core.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
+from core.observability import metrics
+from objects import blocking
+from objects.store import Store
+from objstore_django import statements
+from objstore_namespace.membership import Membership
+from objstore_namespace.mirror import copies, data, items, mirrors, receiver, settings, tracking
+from objstore_namespace.mirror.items import Row
+from objstore_namespace.models import Mirror, PendingItem
+from objstore_namespace.transport import calls
+
+BATCH_ITEMS = 200
+BATCH_BYTES = 256 << 20
+SCAN_PAGE = 1000
+RETRY_AFTER = timedelta(seconds=15)
+_AT_ONCE = 16
+_LARGE_AT_ONCE = 2
+_LARGE_BYTES = 1 << 20
+_MAX_PIECES = 10_000
+_NO_ID = str(UUID(int=0))
+_ADD = """
+INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size)
+SELECT %s, id, %s, key, size FROM unnest(%s::uuid[], %s::text[], %s::bigint[]) AS x (id, key, size)
+ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1
+"""
+_DONE = """
+DELETE FROM namespace_pending p USING unnest(%s::bigint[], %s::bigint[]) AS x (id, changes)
+WHERE p.id = x.id AND p.changes = x.changes
+"""
+
+SENT = failpoints.declare(
+    "namespace.sent", point="move", doc="Items have reached the other cell, and are still pending."
+)
+
+
+class Sender:
+    """`timeout_s` bounds each step, which otherwise lasts as long as the other cell is alive."""
+
+    def __init__(self, here: Membership, mirror: Mirror, cell: str, *, merges: bool) -> None:
+        self.here, self.mirror, self.cell, self._merges = here, mirror, cell, merges
+        self.timeout_s: float | None = None
+        # What the other cell lacks for the bucket's settings.
+        self.missing: list[str] = []
+        self._broken: StoreError | None = None
+        self.target = receiver.Target(
+            name=mirror.bucket_name, bucket_id=str(mirror.bucket_id), ticket=None
+        )
+
+    @property
+    def pending(self) -> QuerySet[PendingItem]:
+        return PendingItem.objects.filter(mirror=self.mirror)
+
+    def call(self, operation: Any, **arguments: Any) -> Any:
+        timeout_s = self.timeout_s or calls.TIMEOUT_S
+        return calls.call(
+            self.here, self.cell, operation.__name__, timeout_s=timeout_s, **arguments
+        )
+
+    def begin(self) -> None:
+        """Send the settings, and take the ticket. A copy that may have lost data is compared."""
+        changed = list(self.pending.filter(kind=PendingItem.SETTINGS))
+        if self._merges:
+            answer = self.call(copies.begin_merging, bucket_id=self.mirror.bucket_id)
+        else:
+            standby = mirrors.standby_of(self.mirror.bucket_id)
+            answer = self.call(
+                copies.begin_mirroring,
+                home=self.here.cell,
+                epoch=mirrors.epoch_of(self.mirror.bucket_id),
+                standby=standby.cell if standby else "",
+                bucket_settings=settings.export(Bucket.objects.get(pk=self.mirror.bucket_id)),
+            )
+        self.target["ticket"], self.missing = answer["ticket"], answer["missing"]
+        self._finish(changed)
+        rows = Mirror.objects.filter(pk=self.mirror.pk)
+        if self.mirror.state != Mirror.State.VERIFYING:
+            rows.exclude(peer_incarnation=answer["incarnation"]).update(
+                peer_incarnation=answer["incarnation"], scan=tracking.FROM_THE_START
+            )
+
+    def steps(self) -> Iterator[None]:
+        """Until the comparison is over, and one batch has held all that was due."""
+        while True:
+            is_backlog_empty = self.send_batch()
+            if is_backlog_empty and not self._compare_page():
+                return
+            yield
+
+    def send_batch(self) -> bool:
+        """Whether it was all that was due."""
+        due = self.pending.filter(Q(retry_at=None) | Q(retry_at__lte=clock.now())).order_by("id")
+        candidates, batch, size = list(due[: BATCH_ITEMS + 1]), [], 0
+        if any(item.kind == PendingItem.SETTINGS for item in candidates):
+            self.begin()
+        candidates = [item for item in candidates if item.kind != PendingItem.SETTINGS]
+        for item in candidates[: BATCH_ITEMS - 1]:
+            if size < BATCH_BYTES:
+                batch.append(item)
+                size += item.size
+        if batch:
+            self._send(batch)
+        return len(batch) == len(candidates)
+
+    def add(self, kind: str, entries: Iterable[tuple[str, str, int]]) -> None:
+        """Make items pending, each given as id, key and size."""
+        if unique := {entry[0]: entry for entry in entries}.values():
+            statements.changed(_ADD, self.mirror.id, kind, *map(list, zip(*unique, strict=True)))
+
+    def _send(self, batch: list[PendingItem]) -> None:
+        versions, uploads, gone = self._read(batch)
+        failed = blocking.call(self._transfer, versions, uploads, gone)
+        SENT.hit()
+        self._finish([item for item in batch if str(item.item_id) not in failed])
+        for item in batch:
+            if (error := failed.get(str(item.item_id))) is not None:
+                self.pending.filter(pk=item.pk).update(
+                    retry_at=clock.now() + RETRY_AFTER if error else None, last_error=error
+                )
+        Mirror.objects.filter(pk=self.mirror.pk).update(sent=F("sent") + len(batch) - len(failed))
+
+    def _read(self, batch: list[PendingItem]) -> tuple[list[Row], list[Row], list[Row]]:
+        """In one snapshot: the versions, the uploads, and the items that are gone."""
+        bucket_id = self.mirror.bucket_id
+        with transaction.atomic():
+            statements.changed("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            versions = items.versions(bucket_id, [i.item_id for i in batch if i.kind == i.VERSION])
+            uploads = items.uploads(bucket_id, [i.item_id for i in batch if i.kind == i.UPLOAD])
+            absent = [i for i in batch if str(i.item_id) not in versions | uploads]
+            with_null = items.keys_with_null_version(bucket_id, {item.key for item in absent})
+            for row in versions.values() if self._merges else ():
+                row["ordinal"] = items.ordinal_of(bucket_id, row)
+        gone = [
+            {
+                "id": str(i.item_id),
+                "key": i.key,
+                "kind": i.kind,
+                "has_no_null": i.key not in with_null,
+            }
+            for i in absent
+        ]
+        return list(versions.values()), list(uploads.values()), gone
+
+    async def _transfer(
+        self, store: Store, versions: list[Row], uploads: list[Row], gone: list[Row]
+    ) -> dict[str, str]:
+        """The items that are still pending, with their errors; empty if they changed meanwhile."""
+        failed: dict[str, str] = {}
+        small, large = asyncio.Semaphore(_AT_ONCE), asyncio.Semaphore(_LARGE_AT_ONCE)
+
+        async def attempt(row: Row, size: int, work: Awaitable[object]) -> None:
+            try:
+                async with large if size > _LARGE_BYTES else small:
+                    await work
+            except NoSuchVersion:
+                failed[row["id"]] = ""
+            except StoreError as error:
+                failed[row["id"]] = error.message
+
+        async def add_key(row: Row) -> None:
+            row["data_key"] = await data.export_key(store, row)
+
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                await asyncio.gather(*(attempt(row, 0, add_key(row)) for row in uploads))
+                uploads = [row for row in uploads if row["id"] not in failed]
+                answer = await self._call(
+                    receiver.offer_items, versions=versions, uploads=uploads, gone=gone
+                )
+                failed |= answer["failed"]
+                needed = answer["needed"]
+                await asyncio.gather(
+                    *(
+                        attempt(row, row["size"], self._send_version(store, row, needed[row["id"]]))
+                        for row in versions
+                        if row["id"] in needed
+                    ),
+                    *(
+                        attempt(row, part["size"], self._send_part(store, row, part))
+                        for row in uploads
+                        for part in row["sent_parts"]
+                        if part["number"] in needed.get(row["id"], ())
+                    ),
+                )
+        except TimeoutError:
+            raise OperationAborted("The last changes took too long to send.") from None
+        if self._broken is not None:
+            raise self._broken
+        return failed
+
+    async def _call(self, operation: Any, **arguments: Any) -> Any:
+        """A request whose outcome is unknown ends the run: the next ticket fences it."""
+        if self._broken is not None:
+            raise self._broken
+        try:
+            return await calls.acall(
+                self.here,
+                self.cell,
+                operation.__name__,
+                timeout_s=None,
+                target=self.target,
+                **arguments,
+            )
+        except (CellUnavailable, OperationAborted) as error:
+            self._broken = error
+            raise
+
+    async def _send_version(self, store: Store, row: Row, staged: list[int]) -> None:
+        size, data_key = items.stored_size(row), await data.export_key(store, row)
+        piece_bytes = max(items.PIECE_BYTES, -(-size // _MAX_PIECES))
+        starts = range(0, size, piece_bytes) if size > piece_bytes else range(0)
+        for number, start in enumerate(starts, 1):
+            if number not in staged:
+                stop = min(size, start + piece_bytes)
+                await self._send_range(store, receiver.stage_piece, row, start, stop, number=number)
+        last = {"data_key": data_key, "pieces": len(starts)}
+        await self._send_range(store, receiver.put_version, row, 0, 0 if starts else size, **last)
+
+    async def _send_range(
+        self, store: Store, operation: Any, row: Row, start: int, stop: int, **arguments: Any
+    ) -> None:
+        found = await data.find(store, self.target["name"], self.target["bucket_id"], row)
+        async with aclosing(data.of_version(store, found, start, stop)) as body:
+            await self._call(operation, data=body, row=row, **arguments)
+        metrics.namespace_mirrored.add((self.cell,), by=stop - start)
+
+    async def _send_part(self, store: Store, upload: Row, part: Row) -> None:
+        described = {name: upload[name] for name in ("id", "key", "storage_class")}
+        async with aclosing(await data.of_part(store, part)) as body:
+            await self._call(receiver.put_part, data=body, upload=described, part=part)
+        metrics.namespace_mirrored.add((self.cell,), by=body.length or 0)
+
+    def _finish(self, sent: list[PendingItem]) -> None:
+        """An item that has changed again since it was read stays pending."""
+        if sent:
+            statements.changed(_DONE, [item.id for item in sent], [item.changes for item in sent])
+
+    def _compare_page(self) -> bool:
+        """Make the differences of one page pending. False if no comparison is due."""
+        rows = Mirror.objects.filter(pk=self.mirror.pk)
+        position = rows.values_list("scan", flat=True).first()
+        if position is None or self.mirror.state == Mirror.State.VERIFYING:
+            return False
+        following = (
+            self._compare_uploads(position)
+            if "upload" in position
+            else self._compare_versions(position)
+        )
+        finished = {} if following else {"scanned": clock.now()}
+        rows.filter(scan=position).update(scan=following, **finished)
+        return True
+
+    def _compare_versions(self, after: Row) -> Row:
+        own = items.version_range(self.mirror.bucket_id, after, None, SCAN_PAGE)
+        last = {"key": own[-1]["key"], "rank": own[-1]["rank"]} if len(own) == SCAN_PAGE else None
+        answer = self.call(
+            copies.compare_versions,
+            bucket_id=self.mirror.bucket_id,
+            after=after,
+            last=last,
+            fingerprints={row["id"]: items.fingerprint(row) for row in own},
+            limit=2 * SCAN_PAGE,
+        )
+        different = set(answer["different"])
+        entries = [(row["id"], row["key"], row["size"]) for row in own if row["id"] in different]
+        if not self._merges:
+            entries += [(id_, key, 0) for id_, key in answer["extra"]]
+        self.add(PendingItem.VERSION, entries)
+        stopped_at: Row | None = None if self._merges else answer["stopped_at"]
+        return stopped_at or last or {"upload": _NO_ID}
+
+    def _compare_uploads(self, position: Row) -> Row | None:
+        """Every open upload of either side is offered, which sends only the parts that differ."""
+        page = {"bucket_id": self.mirror.bucket_id, "after": position["upload"], "limit": SCAN_PAGE}
+        sides = [items.upload_ids(**page)]
+        if not self._merges:
+            sides.append(self.call(copies.list_uploads, **page))
+        self.add(PendingItem.UPLOAD, [(id_, key, 0) for side in sides for id_, key in side])
+        ends = [side[-1][0] for side in sides if len(side) == SCAN_PAGE]
+        return {"upload": min(ends)} if ends else None

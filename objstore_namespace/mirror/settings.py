@@ -1,0 +1,182 @@
+"""A bucket's settings on their way to another cell.
+
+A copy enforces the settings that decide about access. Those that make the store act, such as
+lifecycle rules, stay dormant until the copy becomes the home.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models.functions import Now
+
+from buckets import control, directory
+from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.configuration.notifications import Notifications
+from buckets.configuration.replication import ReplicationConfiguration, parse_destination
+from buckets.containers import open_key
+from buckets.models import Bucket, BucketDocument, TempUrlKey
+from buckets.storage_classes import REGISTERED, check_transitions, with_built_in
+from buckets.values import BucketView
+from core import crypto
+from core.errors import StoreError
+from kms import control as kms
+from objstore_django import statements
+from objstore_events.models import EventTarget
+from objstore_inventory.models import InventoryReport
+from objstore_namespace.models import Holding
+from replication import backlog, claims, links
+from replication.models import Link, Remote
+
+Settings = dict[str, Any]
+
+_COLUMNS = (
+    "id", "name", "tenant_id", "container_name", "versioning", "ack", "object_lock", "legacy_acls",
+    "quota_bytes", "quota_objects", "rate_limit", "created",
+)  # fmt: skip
+_DORMANT_KINDS = frozenset(
+    {"lifecycle", "version_retention", "notification", "replication", "logging",
+     "intelligent_tiering"}
+)  # fmt: skip
+_INVENTORY = "inventory_reports"
+_REPORT_COLUMNS = ("id", "name", "settings", "destination_tenant_id", "last_started")
+_KEY_COLUMNS = ("id", "tenant_id", "slot", "access_key_id", "user_id")
+
+
+def export(bucket: Bucket) -> Settings:
+    documents = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
+    keys = TempUrlKey.objects.filter(bucket=bucket).values(*_KEY_COLUMNS, "secret")
+    waiting = Holding.objects.filter(pk=bucket.id).values_list("dormant", flat=True).first() or {}
+    return {
+        "bucket": {name: getattr(bucket, name) for name in _COLUMNS},
+        "storage_policy": control.FOLLOW_DEFAULT
+        if bucket.follows_default
+        else bucket.storage_policy,
+        "documents": {kind: body for kind, body in documents.items() if kind not in _DORMANT_KINDS},
+        "dormant": waiting | _active(bucket),
+        "temp_url_keys": [
+            key | {"secret": open_key(key["id"], key["secret"]).hex()} for key in keys
+        ],
+    }
+
+
+def apply(bucket: Bucket, settings: Settings) -> None:
+    """Make a copy's settings those of its home. The caller holds the bucket's lock."""
+    wanted = settings["bucket"] | control.storage_columns(
+        bucket.tenant_id, settings["storage_policy"]
+    )
+    same = Bucket.objects.filter(**wanted)
+    if not same.exists():
+        Bucket.objects.filter(pk=bucket.pk).update(**wanted)
+    present = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
+    bucket.documents.filter(kind__in=present.keys() - settings["documents"].keys()).delete()
+    for kind, body in settings["documents"].items():
+        if present.get(kind) != body:
+            _put_document(bucket, kind, body)
+    keys = TempUrlKey.objects.filter(bucket=bucket)
+    keys.exclude(id__in=[key["id"] for key in settings["temp_url_keys"]]).delete()
+    for key in settings["temp_url_keys"]:
+        sealed = crypto.seal(bytes.fromhex(key["secret"]), f"temp-url-key:{key['id']}")
+        keys.get_or_create(id=key["id"], defaults=key | {"secret": sealed, "bucket": bucket})
+    Holding.objects.filter(pk=bucket.id).update(dormant=settings["dormant"])
+
+
+def suspend(bucket: Bucket) -> None:
+    """At a home that stops being one."""
+    backlog.lock()
+    holding = Holding.objects.get(pk=bucket.id)
+    Holding.objects.filter(pk=bucket.id).update(dormant=holding.dormant | _active(bucket))
+    bucket.documents.filter(kind__in=_DORMANT_KINDS).delete()
+    InventoryReport.objects.filter(bucket=bucket).delete()
+    Link.objects.filter(bucket=bucket).delete()
+
+
+def resume(bucket: Bucket) -> None:
+    """At a new home. A setting that needs something which this cell lacks stays dormant."""
+    dormant, waiting = Holding.objects.get(pk=bucket.id).dormant, {}
+    for kind, body in dormant.items():
+        if kind == _INVENTORY:
+            for report in body:
+                named = {"bucket": bucket, "name": report.pop("name")}
+                InventoryReport.objects.get_or_create(**named, defaults=report)
+        elif bucket.documents.filter(kind=kind).exists():
+            continue  # its owner has set it again since
+        elif any(_missing_for(bucket.tenant_id, kind, body)):
+            waiting[kind] = body
+        else:
+            try:
+                _wake(bucket, kind, body)
+            except StoreError:  # another tenant of this cell replicates to that destination
+                waiting[kind] = body
+    Holding.objects.filter(pk=bucket.id).update(dormant=waiting)
+
+
+def missing(tenant_id: UUID, documents: dict[str, Any]) -> list[str]:
+    """What this cell would need for these settings, in words."""
+    return [
+        text for kind, body in documents.items() for text in _missing_for(tenant_id, kind, body)
+    ]
+
+
+def _missing_for(tenant_id: UUID, kind: str, body: Any) -> Iterator[str]:
+    owners = (tenant_id, None)
+    if kind == Notifications.KIND:
+        usable = EventTarget.objects.values_list("name", "tenant_id")
+        names = {name for name, owner in usable if owner in owners}
+        wanted = {rule.target for rule in Notifications.loads(body).rules}
+        yield from (f"the event target {name}" for name in sorted(wanted - names))
+    elif kind == ReplicationConfiguration.KIND:
+        remotes = Remote.objects.values_list("name", "tenant_id")
+        names = {name for name, owner in remotes if owner in owners}
+        for arn in sorted(ReplicationConfiguration.loads(body).destinations):
+            if (remote := parse_destination(arn)[0]) is not None and remote not in names:
+                yield f"the remote {remote}"
+    elif kind == BucketEncryption.KIND and (key_id := BucketEncryption.from_row(body, "").key_id):
+        try:
+            kms.require_usable(key_id, tenant_id)
+        except StoreError:
+            yield f"the KMS key {key_id}"
+    elif kind == LifecycleConfiguration.KIND:
+        classes = with_built_in(statements.one(f"SELECT {REGISTERED}"))
+        try:
+            check_transitions(LifecycleConfiguration.from_row(body, ""), classes)
+        except StoreError as error:
+            yield f"a storage class of the lifecycle rules ({error.message})"
+
+
+def _active(bucket: Bucket) -> dict[str, Any]:
+    found: dict[str, Any] = dict(
+        bucket.documents.filter(kind__in=_DORMANT_KINDS).values_list("kind", "body")
+    )
+    reports = [
+        {name: value if name == "settings" else value and str(value) for name, value in row.items()}
+        for row in InventoryReport.objects.filter(bucket=bucket).values(*_REPORT_COLUMNS)
+    ]
+    return found | ({_INVENTORY: reports} if reports else {})
+
+
+def _put_document(bucket: Bucket, kind: str, body: str) -> None:
+    BucketDocument.objects.update_or_create(
+        bucket=bucket, kind=kind, defaults={"body": body, "changed": Now()}
+    )
+
+
+@transaction.atomic
+def _wake(bucket: Bucket, kind: str, body: str) -> None:
+    _put_document(bucket, kind, body)
+    if kind == ReplicationConfiguration.KIND:
+        _link(bucket, ReplicationConfiguration.loads(body))
+
+
+def _link(bucket: Bucket, rules: ReplicationConfiguration) -> None:
+    """An untracked link infers from each version's status whether it still has to be sent."""
+    backlog.start()
+    view = BucketView.of(bucket)
+    for arn in sorted(rules.destinations):
+        fields = {"remote": links.remote_of(view, arn), "is_tracked": False}
+        claims.check(Link.objects.create(bucket=bucket, destination=arn, **fields))
+    backlog.resync(bucket.id)

@@ -1,0 +1,104 @@
+"""Turns the change feed into the items that each mirror still has to send."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from django.db import transaction
+
+from core.errors import ResyncRequired
+from jobs.models import FeedCursor
+from journal import feed
+from objstore_django import statements
+from objstore_namespace import locks
+from objstore_namespace.models import Mirror
+
+CONSUMER = "namespace"
+# Where a comparison begins: before the first version.
+FROM_THE_START: dict[str, Any] = {"key": "", "rank": 0}
+
+_RECORD = """
+INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size, since)
+SELECT m.id, x.id, min(x.kind), min(coalesce(c.key, '')),
+       max(CASE WHEN c.kind IN ('put', 'complete', 'part') THEN (c.body ->> 'size')::bigint
+                ELSE 0 END),
+       min(c.at)
+FROM change c
+CROSS JOIN LATERAL (SELECT coalesce(c.bucket_id, CASE WHEN c.kind = 'configuration' THEN (
+    c.body -> 'row' ->> CASE WHEN c.body ->> 'table' = 'bucket' THEN 'id'
+                             WHEN c.body ->> 'table' = ANY (%(tables)s) THEN 'bucket_id' END
+    )::uuid END)
+) b (id)
+JOIN namespace_mirror m ON m.bucket_id = b.id
+CROSS JOIN LATERAL (
+    SELECT (c.body ->> 'id')::uuid, 'version'
+     WHERE c.kind IN ('put', 'complete', 'marker', 'delete', 'amend', 'move')
+    UNION ALL SELECT (c.body ->> 'id')::uuid, 'upload' WHERE c.kind = 'upload'
+    UNION ALL SELECT (c.body ->> 'upload_id')::uuid, 'upload'
+     WHERE c.kind IN ('part', 'complete', 'abort')
+    UNION ALL SELECT b.id, 'settings' WHERE c.kind = 'configuration'
+) x (id, kind)
+WHERE (c.xid, c.id) > (%(from_xid)s::text::xid8, %(from_id)s)
+  AND (c.xid, c.id) <= (%(to_xid)s::text::xid8, %(to_id)s)
+GROUP BY m.id, x.id ORDER BY min(c.id)
+ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1, retry_at = NULL
+"""
+_SETTINGS_TABLES = ["bucket_document", "inventory_report", "temp_url_key"]
+_POLL_S = 0.02
+
+
+def start() -> None:
+    """Follow the feed from now on. Call it in the transaction that adds a mirror, before that."""
+    locks.hold(CONSUMER)
+    if not Mirror.objects.exists():
+        feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
+
+
+def record_changes() -> None:
+    """Read the feed to its present end."""
+    while _record_batch():
+        pass
+
+
+def catch_up(within_s: float) -> bool:
+    """Record every change that has committed by now; false if an open transaction prevents it."""
+    newest = int(statements.one("SELECT pg_snapshot_xmax(pg_current_snapshot())::text"))
+    deadline = time.monotonic() + within_s
+    while True:
+        is_visible = feed.horizon() >= newest
+        record_changes()
+        if is_visible or time.monotonic() > deadline:
+            return is_visible
+        time.sleep(_POLL_S)
+
+
+@transaction.atomic
+def _record_batch() -> bool:
+    locks.hold(CONSUMER)
+    cursors = FeedCursor.objects.filter(name=CONSUMER)
+    if not Mirror.objects.exists():
+        cursors.delete()
+        return False
+    try:
+        batch = feed.read(CONSUMER, kinds=(), limit=feed.MAX_BATCH)
+    except ResyncRequired:
+        _after_gap(has_cursor=cursors.exists())
+        return True
+    from_xid, from_id = cursors.values_list("xid", "change_id").get()
+    if batch.end != (from_xid, from_id):
+        bounds = {"from_xid": from_xid, "from_id": from_id, "to_xid": batch.end.xid}
+        statements.changed(_RECORD, **bounds, to_id=batch.end.id, tables=_SETTINGS_TABLES)
+        feed.acknowledge(batch)
+    return batch.has_more
+
+
+def _after_gap(has_cursor: bool) -> None:
+    """The database was rebuilt, restored or failed over, so every mirror compares again."""
+    if has_cursor:
+        feed.resume(CONSUMER)
+    else:
+        feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
+    Mirror.objects.update(has_gaps=True)
+    sending = Mirror.objects.exclude(state__in=(Mirror.State.VERIFYING, Mirror.State.REMOVING))
+    sending.update(scan=FROM_THE_START)

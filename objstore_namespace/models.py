@@ -1,0 +1,206 @@
+"""A cell's membership, its view of the other cells, and the buckets that it copies.
+
+The names of buckets are `buckets.models.NamespaceEntry`. No table here has a foreign key
+constraint on a bucket: a mirror outlives its bucket until the other copy is removed.
+"""
+
+from __future__ import annotations
+
+from django.db import models
+from django.db.models import Q
+from django.db.models.functions import Now
+
+from core.names import new_id
+
+
+class Namespace(models.Model):
+    """One row, in a cell that has joined."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    secret = models.BinaryField(editable=False)
+    cell = models.TextField(help_text="This cell's name.")
+    directory = models.TextField(help_text="The cell that holds the directory.")
+    term = models.BigIntegerField(default=1, help_text="Raised by each promotion.")
+    is_single = models.BooleanField(default=True, unique=True, editable=False)
+
+    class Meta:
+        db_table = "namespace"
+
+    def __str__(self) -> str:
+        return self.cell
+
+
+class SyncState(models.Model):
+    """One row: how far the directory's log goes, or how much of it this cell has applied."""
+
+    is_single = models.BooleanField(primary_key=True, default=True)
+    incarnation = models.UUIDField(default=new_id, help_text="New after a rebuild.")
+    origin = models.TextField(default="", help_text="The log that `position` belongs to.")
+    position = models.BigIntegerField(default=0)
+    pruned = models.BigIntegerField(default=0, help_text="The log starts after this position.")
+    synced = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "namespace_state"
+
+    def __str__(self) -> str:
+        return f"{self.origin} at {self.position}"
+
+
+class LogEntry(models.Model):
+    """A row of the directory that has changed. Positions are in commit order, without gaps."""
+
+    position = models.BigIntegerField(primary_key=True)
+    table_name = models.TextField()
+    row_key = models.TextField()
+    at = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "namespace_log"
+
+    def __str__(self) -> str:
+        return f"{self.table_name} {self.row_key}"
+
+
+class JoinToken(models.Model):
+    digest = models.TextField(primary_key=True)
+    expires_at = models.DateTimeField()
+    cell = models.TextField(default="", help_text="Who has used it, and may repeat that.")
+
+    class Meta:
+        db_table = "namespace_token"
+
+    def __str__(self) -> str:
+        return self.cell or "unused"
+
+
+class Cell(models.Model):
+    """A whole deployment. Only the directory changes these rows."""
+
+    AUTOMATIC = "auto"
+
+    name = models.TextField(primary_key=True)
+    region = models.TextField()
+    addresses = models.JSONField(help_text="HOST:PORT of its cell ports.")
+    accepts_buckets = models.BooleanField(default=True)
+    default_standby = models.TextField(
+        blank=True, default="", help_text="For its new buckets: a cell, auto, or empty for none."
+    )
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "namespace_cell"
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class CellStatus(models.Model):
+    """What a cell last reported to the directory."""
+
+    name = models.TextField(primary_key=True)
+    seen = models.DateTimeField()
+    report = models.JSONField()
+
+    class Meta:
+        db_table = "namespace_cell_status"
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class Holding(models.Model):
+    """This cell's copy of a bucket that has moved, or has a copy elsewhere."""
+
+    bucket_id = models.UUIDField(primary_key=True)
+    epoch = models.BigIntegerField(default=0, help_text="Of the home that it is, or follows.")
+    incarnation = models.UUIDField(default=new_id, help_text="New if the copy is made again.")
+    home = models.TextField(default="", help_text="The cell that it follows, or last followed.")
+    home_standby = models.TextField(default="", help_text="The standby that this home has.")
+    ticket = models.UUIDField(null=True, help_text="The only run of a mirror that may write.")
+    dormant = models.JSONField(default=dict, help_text="Settings that only a home may act on.")
+
+    class Meta:
+        db_table = "namespace_holding"
+
+    def __str__(self) -> str:
+        return str(self.bucket_id)
+
+
+class Mirror(models.Model):
+    """What this cell owes another for one bucket."""
+
+    class Purpose(models.TextChoices):
+        STANDBY = "standby"
+        MOVE = "move"
+        # After a failover, the former home sends the changes that its standby never got.
+        MERGE = "merge"
+        # After a move, the new home records its changes until the former one has compared.
+        WATCH = "watch"
+        # The other cell's copy is to be removed.
+        DROP = "drop"
+
+    class State(models.TextChoices):
+        COPYING = "copying"
+        FOLLOWING = "following"
+        SWITCHING = "switching"
+        VERIFYING = "verifying"
+        REMOVING = "removing"
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    bucket_id = models.UUIDField()
+    bucket_name = models.TextField()
+    cell = models.TextField()
+    purpose = models.TextField(choices=Purpose.choices)
+    state = models.TextField(choices=State.choices, default=State.COPYING)
+    keeps_copy = models.BooleanField(
+        default=False, help_text="A move to the standby, after which this cell is the standby."
+    )
+    has_gaps = models.BooleanField(default=False, help_text="Some changes were not recorded.")
+    scan = models.JSONField(null=True, help_text="Where a comparison goes on; null if none is due.")
+    scanned = models.DateTimeField(null=True)
+    peer_incarnation = models.TextField(default="", help_text="Of the other cell's database.")
+    sent = models.BigIntegerField(default=0, help_text="Versions and uploads.")
+    last_error = models.TextField(blank=True, default="")
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "namespace_mirror"
+        constraints = [
+            models.UniqueConstraint(fields=["bucket_id", "cell"], name="namespace_mirror_once")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.bucket_name} to {self.cell}"
+
+
+class PendingItem(models.Model):
+    """A version, an upload or the settings, which the other cell may have in another state."""
+
+    VERSION, UPLOAD, SETTINGS = "version", "upload", "settings"
+
+    mirror = models.ForeignKey(Mirror, models.CASCADE, db_index=False, db_constraint=False)
+    item_id = models.UUIDField()
+    kind = models.TextField()
+    key = models.TextField(db_collation="C")
+    size = models.BigIntegerField(db_default=0)
+    changes = models.BigIntegerField(db_default=1, help_text="Raised when it changes again.")
+    since = models.DateTimeField(db_default=Now())
+    retry_at = models.DateTimeField(null=True)
+    last_error = models.TextField(db_default="")
+
+    class Meta:
+        db_table = "namespace_pending"
+        constraints = [
+            models.UniqueConstraint(fields=["mirror", "item_id"], name="namespace_pending_once")
+        ]
+        indexes = [
+            models.Index(fields=["mirror", "id"], name="namespace_pending_order"),
+            models.Index(fields=["mirror", "key"], name="namespace_pending_key"),
+            models.Index(
+                fields=["mirror"], condition=~Q(last_error=""), name="namespace_pending_failed"
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return self.key

@@ -1,0 +1,150 @@
+"""Which cell serves a bucket.
+
+A process remembers only which names are at home here. If that is out of date, the look-up of the
+bucket notices, and the request gets a 503 instead of a wrong answer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Hashable
+from contextlib import suppress
+from contextvars import ContextVar
+from time import monotonic
+from typing import NamedTuple
+
+import psycopg
+
+from buckets import directory
+from buckets.values import BucketView
+from core import namespace
+from core.db.pools import MISC
+from core.errors import CellUnavailable, StoreError
+from core.names import is_bucket_name
+from objects.store import Store
+from objstore_namespace import membership
+from objstore_namespace.directory import placement
+from objstore_namespace.membership import Membership
+
+# Set by the operations of mirrors, which work on copies that clients do not see.
+sees_copies: ContextVar[bool] = ContextVar("sees_copies", default=False)
+
+_ENTRY = "SELECT cell, standby FROM namespace_bucket WHERE name = %s"
+_MAX_NAMES = 100_000
+# A request that was routed here reaches its look-up within this time.
+_RECENT_S = 5.0
+
+
+class Destination(NamedTuple):
+    cell: str
+    bucket: str | None = None
+    standby: str = ""
+    # The request is for the directory, and its response waits for the other cells.
+    changes_identities: bool = False
+
+
+class Router:
+    """One for each process that serves requests. `local` also holds the keys of other APIs."""
+
+    def __init__(self, store: Store) -> None:
+        self.store = store
+        self.local: set[Hashable] = set()
+        self._forgotten: deque[tuple[float, set[Hashable]]] = deque()
+        self._version = ""
+
+    async def refresh(self) -> None:
+        """Read the membership again."""
+        row = await self.store.lanes.fetch_one(MISC, membership.SNAPSHOT)
+        membership.publish(membership.parse(row[0] if row else None))
+        self.follow(membership.current)
+
+    async def keep_fresh(self, *, marks_home: bool = False) -> None:
+        """With `marks_home`, a file tells `objstore run` when to start the cell port."""
+        while True:
+            joined = membership.current is not None
+            if joined and marks_home:
+                marks_home = False
+                with suppress(OSError):
+                    (self.store.config.home / "run" / namespace.JOINED_FILE).touch()
+            await asyncio.sleep(namespace.POLL_S if joined else namespace.UNJOINED_POLL_S)
+            with suppress(StoreError, psycopg.Error):  # requests report the database's outage
+                await self.refresh()
+
+    def follow(self, here: Membership | None) -> None:
+        """Forget what may have changed since the last membership."""
+        self.store.lookups.screen = None if here is None else self._screen
+        if here is not None and here.version != self._version:
+            self._version = here.version
+            self._forget()
+
+    async def of_bucket(self, here: Membership, name: str) -> Destination | None:
+        """None if the namespace has no such bucket."""
+        if name in self.local:
+            return Destination(here.cell, name)
+        if not is_bucket_name(name):
+            return None
+        known = self.local
+        row = await self.store.lanes.fetch_one(MISC, _ENTRY, (name,))
+        if row is None:
+            return None
+        if row[0] == here.cell:
+            known.add(name)
+            if len(self.local) > _MAX_NAMES:
+                self._forget()
+        return Destination(row[0], name, row[1])
+
+    async def of_new_bucket(self, here: Membership, region: str | None) -> Destination:
+        """A region that no cell has is left to this cell, which refuses it."""
+        if region and all(cell.region != region for cell in here.cells.values()):
+            return Destination(here.cell)
+        fills: dict[str, float] = dict(await self.store.lanes.fetch(MISC, placement.FILLS))
+        return Destination(placement.home_for(here, region, fills))
+
+    def _forget(self) -> None:
+        now = monotonic()
+        while self._forgotten and self._forgotten[0][0] < now - _RECENT_S:
+            self._forgotten.popleft()
+        self._forgotten.append((now, self.local))
+        self.local = set()
+
+    def _was_local(self, name: str) -> bool:
+        oldest = monotonic() - _RECENT_S
+        return name in self.local or any(
+            at >= oldest and name in was for at, was in self._forgotten
+        )
+
+    async def _screen(self, name: str, bucket: BucketView | None) -> BucketView | None:
+        """What a look-up makes of a bucket that is missing here, or is only a copy."""
+        request = namespace.forwarded.get()
+        is_stale_read = request is not None and request.is_stale
+        if sees_copies.get() or (is_stale_read and bucket and bucket.role == directory.STANDBY):
+            return bucket
+        if request is not None and request.is_stale and request.bucket == name:
+            raise CellUnavailable(f"Neither the home of {name} nor its standby can serve it now.")
+        if not self._was_local(name):
+            return None
+        if bucket is None:
+            row = await self.store.lanes.fetch_one(MISC, _ENTRY, (name,))
+            if row is None or membership.current is None or row[0] == membership.current.cell:
+                return None
+        if name in self.local:
+            self._forget()
+        raise directory.unavailable(name)
+
+
+_routers: dict[Store, Router] = {}
+
+
+def router_of(store: Store) -> Router:
+    if store not in _routers:
+        _routers.clear()
+        _routers[store] = Router(store)
+    return _routers[store]
+
+
+def isolation_error(here: Membership) -> CellUnavailable:
+    return CellUnavailable(
+        f"The cell {here.cell} has been cut off from the directory for too long to trust its"
+        " copy of the identities."
+    )

@@ -1,0 +1,1 @@
+"""Connections between cells: calls of operations, and forwarded requests."""

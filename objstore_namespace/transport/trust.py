@@ -1,0 +1,55 @@
+"""How cells recognize each other.
+
+A server shows a certificate of the namespace's authority. Its client then sends a key. Both derive
+from the namespace's secret, so neither depends on a cell's node key or master key.
+"""
+
+from __future__ import annotations
+
+import hmac
+import ssl
+from functools import lru_cache
+
+from objstore_namespace.membership import Membership
+from storage_nodes.node import tls
+
+HEADER = b"x-objstore-cell"
+
+
+def authority_pem(here: Membership) -> str:
+    return _authority_pem(here.key("authority"))
+
+
+def server_context(here: Membership) -> ssl.SSLContext:
+    context = tls.server_context(here.key("authority"), "cell.objstore.invalid")
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    return context
+
+
+@lru_cache(maxsize=4)
+def client_context(authority: str) -> ssl.SSLContext:
+    """Names are not checked, since each cell could issue itself a certificate for any."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.check_hostname = False
+    context.load_verify_locations(cadata=authority)
+    return context
+
+
+def credential(here: Membership, cell: str) -> bytes:
+    """It names the addressed cell, so that a request which reaches another one is refused."""
+    return _credential(here.secret, cell)
+
+
+def is_for_this_cell(here: Membership, sent: bytes) -> bool:
+    return hmac.compare_digest(sent, credential(here, here.cell))
+
+
+@lru_cache(maxsize=1024)
+def _credential(secret: bytes, cell: str) -> bytes:
+    return hmac.digest(secret, f"requests to {cell}".encode(), "sha256").hex().encode()
+
+
+@lru_cache(maxsize=4)
+def _authority_pem(key: bytes) -> str:
+    return tls.authority_pem(key)

@@ -1,0 +1,1 @@
+"""The cell port: the process that serves other cells of the namespace."""

@@ -1,0 +1,32 @@
+"""`credentials.json` of a cell that joins, whose own first key and admin are replaced."""
+
+from __future__ import annotations
+
+from core.config import config
+from objstore_namespace.membership import Membership
+from objstore_namespace.transport import calls
+from objstore_namespace.transport.calls import operation
+from objstore_site.local import credentials
+from objstore_site.local.home import Home
+
+SHARED = (
+    "access_key",
+    "secret_key",
+    "api_token",
+    "admin_user",
+    "admin_password",
+    "admin_password_hash",
+)
+
+
+def replace(here: Membership, home: Home) -> None:
+    """With the directory's. An entry that its host does not have becomes empty."""
+    if own := credentials.read(home.credentials):
+        shared = calls.call(here, here.directory, read_first_credentials.__name__)
+        credentials.write(home.credentials, own | shared)
+
+
+@operation
+def read_first_credentials() -> dict[str, str]:
+    known = credentials.read(Home(config().home).credentials)
+    return {name: known.get(name, "") for name in SHARED}

@@ -1,0 +1,60 @@
+"""What a cell of the first release sends, a later one must understand."""
+
+import inspect
+import json
+
+import msgspec
+import pytest
+
+from core.errors import InvalidArgument, OperationAborted
+from objstore_namespace.directory import cells
+from objstore_namespace.membership import Membership
+from objstore_namespace.transport import calls, trust
+from objstore_namespace.transport.forwarding import Envelope
+from objstore_site.cell import operations  # noqa: F401 - it registers all operations
+from tests.support.repository import REPOSITORY
+
+GOLDEN = json.loads((REPOSITORY / "tests/golden/namespace-1.json").read_text())
+TOKEN = GOLDEN["token"]
+WEST = Membership(
+    id="",
+    secret=bytes.fromhex(GOLDEN["secret"]),
+    cell="west",
+    directory="east",
+    term=1,
+    version="",
+    silent_s=0,
+    cells={},
+    is_isolated=False,
+)
+
+
+def test_keys_derive_from_the_secret_and_a_request_is_for_one_cell():
+    assert {purpose: WEST.key(purpose).hex() for purpose in GOLDEN["keys"]} == GOLDEN["keys"]
+    assert trust.is_for_this_cell(WEST, GOLDEN["keys"]["requests to west"].encode())
+    assert not trust.is_for_this_cell(WEST, trust.credential(WEST, "east"))
+
+
+def test_a_forwarded_request_and_an_error_are_understood():
+    envelope = msgspec.json.decode(GOLDEN["forwarded"], type=Envelope)
+    assert (envelope.peer, envelope.tls_version, envelope.is_stale) == ("192.0.2.7", "1.3", True)
+    assert isinstance(calls.decode_error(GOLDEN["error"]), OperationAborted)
+
+
+@pytest.mark.parametrize(("name", "arguments"), GOLDEN["operations"].items())
+def test_an_operation_still_takes_its_first_arguments(name, arguments):
+    function = calls.OPERATIONS[name]
+    own = ("store", "data") if inspect.iscoroutinefunction(function) else ()
+    assert inspect.signature(function).bind(*own, **dict.fromkeys(arguments.split()))
+
+
+@pytest.mark.parametrize("pasted", [TOKEN, f' "{TOKEN}"\r\n', f"{TOKEN[:70]}\n  {TOKEN[70:]}"])
+def test_a_token_is_read_as_people_paste_it(pasted):
+    addresses, _, code = cells._parse_token(pasted)
+    assert (addresses, code) == (["east.example.org:9007"], "the-code")
+
+
+@pytest.mark.parametrize("pasted", ["", TOKEN[:-40], TOKEN[30:], "objstore-namespace-1.é"])
+def test_a_damaged_token_is_refused(pasted):
+    with pytest.raises(InvalidArgument, match="not a whole token"):
+        cells.join(pasted, "west", ["west.example.org"], "operator")

@@ -1,0 +1,1 @@
+"""Jobs that work with other cells of the namespace."""

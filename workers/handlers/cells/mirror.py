@@ -1,0 +1,38 @@
+"""Moves a bucket to another cell, or keeps its standby up to date."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from core.errors import InvalidBucketState, StoreError
+from jobs.catalogue import MIRROR
+from jobs.step import NotYet, Step
+from objstore_namespace.mirror import run
+from objstore_namespace.models import Mirror
+from workers.runtime.context import Context
+from workers.runtime.registry import handles
+
+# An outage or a refusal is for an operator to end, so it costs no attempt.
+RETRY_AFTER_S, REFUSED_RETRY_AFTER_S = 2.0, 10.0
+
+
+@handles(MIRROR)
+def mirror(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """The mirror's row holds the position, so the cursor only counts steps."""
+    rows, done = Mirror.objects.filter(pk=subject), cursor or 0
+    if (row := rows.first()) is None:
+        return
+    try:
+        for _ in run.steps(row):
+            context.check()
+            done += 1
+            yield Step(done=done, cursor=done)
+    except StoreError as error:
+        context.check()
+        rows.update(last_error=error.message)
+        is_refusal = isinstance(error, InvalidBucketState)
+        raise NotYet(
+            error.message, after_s=REFUSED_RETRY_AFTER_S if is_refusal else RETRY_AFTER_S
+        ) from error
+    rows.exclude(last_error="").update(last_error="")
