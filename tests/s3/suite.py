@@ -56,10 +56,21 @@ def suite_environment(store: LocalStore) -> dict[str, str]:
     return environment
 
 
-def run(suite: Path, kit: Path, arguments: list[str], home: Path) -> int:
+def join_entry_cell(store: LocalStore, entry: LocalStore) -> str:
+    """The endpoint of a second cell that holds no bucket, and so forwards every request."""
+    entry.start()
+    store.manage("namespace", "init", "--name", "home")
+    entry.manage("namespace", "join", store.manage("namespace", "token"), "--name", "entry")
+    entry.manage("namespace", "set", "entry", "--no-accept-buckets")
+    return entry.access.endpoint.removeprefix("http://")
+
+
+def run(suite: Path, kit: Path, arguments: list[str], home: Path, forwarded: bool = False) -> int:
     """Start a store in `home`, run the suite against it, stop the store."""
-    store = LocalStore(home, SETTINGS)
+    store = LocalStore(home / "home" if forwarded else home, SETTINGS)
+    entry = LocalStore(home / "entry", SETTINGS)
     try:
+        home.chmod(0o755)
         store.start()
         store.manage("tier", "add", "STANDARD_IA", "--storage-policy", "ec-4-2")
         remote = ["--backend", "filesystem", "--option", f"location={home / 'tier'}"]
@@ -67,10 +78,13 @@ def run(suite: Path, kit: Path, arguments: list[str], home: Path) -> int:
         for key in ("testkey-1", "testkey-2"):
             store.manage("kms", "create", key)
         environment = {**os.environ, **suite_environment(store)}
+        if forwarded:
+            environment["S3_ENDPOINT"] = join_entry_cell(store, entry)
         # One lifecycle case sleeps for the whole of the default time-out of 120 s.
         command = ["bash", str(kit / "run_s3tests.sh"), str(suite), "-t", "300", *arguments]
         return subprocess.run(command, env=environment, check=False).returncode
     finally:
+        entry.stop()
         store.stop()
 
 
@@ -80,13 +94,18 @@ def main() -> int:
     parser.add_argument("suite", type=Path, help="bare git directory of the suite")
     parser.add_argument("kit", type=Path, help="directory that holds run_s3tests.sh")
     parser.add_argument("--arguments", default="", help="passed on to run_s3tests.sh")
+    parser.add_argument(
+        "--forwarded", action="store_true", help="go through a cell that holds no bucket"
+    )
     asked = parser.parse_args()
     if not (asked.kit / "run_s3tests.sh").is_file():
         print(f"There is no run_s3tests.sh in {asked.kit}.", file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(prefix="objstore-suite-") as home:
         arguments = shlex.split(asked.arguments)
-        return run(asked.suite.resolve(), asked.kit.resolve(), arguments, Path(home))
+        return run(
+            asked.suite.resolve(), asked.kit.resolve(), arguments, Path(home), asked.forwarded
+        )
 
 
 if __name__ == "__main__":
