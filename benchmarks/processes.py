@@ -23,6 +23,7 @@ _ROLES = (
     ("postgres", re.compile(r"postgres")),
     ("redis", re.compile(r"redis-server")),
     ("node", re.compile(r"storage_nodes\.node|serve node|objstore node")),
+    ("cell", re.compile(r"objstore cell|serve cell")),
     ("gateway", re.compile(r"gateway", re.I)),
     ("console", re.compile(r"console|wsgi", re.I)),
     ("dispatcher", re.compile(r"dispatch")),
