@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 from uuid import UUID
 
+from buckets.storage_classes import STANDARD
 from buckets.values import BucketView
 from core import failpoints
 from core.errors import InvalidRequest, InvalidStorageClass, SlowDown, StaleRevision
@@ -27,6 +28,7 @@ from objects.values.expiration import expiration
 from objects.values.lock_state import UNLOCKED
 from objects.values.tier_state import Tiering
 from objects.values.validation import check_object, check_size
+from storage_nodes.policy import DEFAULT_GROUP, policy
 
 COMMITTED = failpoints.declare(
     "put.committed", point="C8", doc="A version is committed, its client has not been told."
@@ -42,6 +44,8 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     check_size(body.length, store.config.limits)
     version_id = new_id()
     made = described(version_id, found, key, draft)
+    if found.is_remembered and draft.storage_class != STANDARD:
+        await _confirm_drive_group(store, found, made["storage_policy"])
     await check_room(store, bucket, key, body.length)
     taken, envelope = await take_version(store, bucket, made, body, draft)
     row = Row("put", found, key, made, conditions=draft.conditions.as_json())
@@ -57,6 +61,18 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
         encryption=envelope,
         expiration=expiration(bucket, key, taken.size, draft.tags, outcome.last_modified),
     )
+
+
+async def _confirm_drive_group(store: Store, found: Found, storage_policy: str) -> None:
+    """A class's drive group may have been reserved for another tenant since `found` was cached.
+
+    The commit would notice that too, but only after the bytes are on the group's drives.
+    """
+    assert found.bucket is not None
+    if policy(storage_policy).group in (DEFAULT_GROUP, found.bucket.drive_group):
+        return
+    if (await store.look(found.question)).decision is not found.decision:
+        raise StaleRevision()
 
 
 async def take_version(

@@ -65,6 +65,20 @@ def test_classes_levels_and_copies_lead_only_the_owner_into_the_group(group, own
     assert {name for row in stranger.versions for name in stranger.policies(row.key)} == {"ec-6-3"}
 
 
+def test_a_gateway_with_an_outdated_cache_writes_nothing_to_the_group(group, api, stranger):
+    stranger.map("frequent", storage_policy=f"rep-2@{group}")
+    for _ in range(2):
+        stranger.put("cached", content=b"x")
+    run_json("tiering", "reserve", group, api.tenant.name)
+    stranger.add("a", content=b"small")
+    assert stranger.policies("a") == {"ec-6-3"}
+    assert not Segment.objects.filter(storage_policy__endswith=f"@{group}").exists()
+
+    run_json("tiering", "release", group)
+    stranger.add("b", "c", "d", content=b"small")
+    assert stranger.policies("d") == {f"rep-2@{group}"}
+
+
 def test_no_setting_can_send_other_tenants_to_the_group(group, api, other, operator):
     reservation = {"drive_group": group, "tenant": api.tenant.name}
     logged_in(operator).post("/ui/tiering/", reservation)
