@@ -256,8 +256,11 @@ def delete_document(bucket_id: UUID, kind: str, *, actor: str = "") -> None:
 
 
 def get(name: str) -> BucketView:
-    """The bucket of that name."""
-    return BucketView.of(_fetch(name=name))
+    """The bucket of that name. A copy of another cell's bucket counts as missing."""
+    view = BucketView.of(_fetch(name=name))
+    if view.role in directory.COPIES:
+        raise NoSuchBucket(bucket_name=name)
+    return view
 
 
 def list_for(tenant_id: UUID, prefix: str, after: str, limit: int) -> list[BucketEntry]:
@@ -326,10 +329,12 @@ def _existing(
     tenant_id: UUID, name: str, settings: Mapping[str, object], documents: Mapping[str, str]
 ) -> BucketView:
     view = BucketView.of(_fetch(name=name))
-    if view.role in directory.COPIES:
-        raise directory.unavailable(name)
     if view.tenant_id != tenant_id:
         raise BucketAlreadyExists(bucket_name=name)
+    if view.role == directory.STANDBY:
+        raise BucketAlreadyOwnedByYou(f"Your bucket {name} is in another cell.", bucket_name=name)
+    if view.role in directory.COPIES:
+        raise directory.unavailable(name)
     same = all(getattr(view, setting) == wanted for setting, wanted in settings.items()) and all(
         view.documents.get(kind) == body for kind, body in documents.items()
     )

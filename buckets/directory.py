@@ -6,9 +6,9 @@ from importlib import import_module
 from typing import Protocol, cast
 
 from django.conf import settings
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 
-from buckets.models import Bucket, NamespaceEntry
+from buckets.models import Bucket, BucketDocument, NamespaceEntry
 from core.errors import ServiceUnavailable
 from objstore_django import statements
 
@@ -27,6 +27,10 @@ DIVERGED = "diverged"
 # Another cell holds the name. This happens only after a directory was lost.
 CONFLICT = "conflict"
 COPIES = frozenset({INCOMING, STANDBY, FORMER, DIVERGED, CONFLICT})
+
+# In SQL, the condition of `at_home` for the bucket `b`.
+IS_AT_HOME = f"""NOT EXISTS (SELECT FROM bucket_document r
+    WHERE r.bucket_id = b.id AND r.kind = '{ROLE}' AND r.body <> '{FENCED}')"""
 
 
 class Directory(Protocol):
@@ -54,6 +58,12 @@ def listed() -> QuerySet[Bucket] | QuerySet[NamespaceEntry]:
     if joined() is None:
         return Bucket.objects.all()
     return NamespaceEntry.objects.exclude(state=NamespaceEntry.State.CREATING)
+
+
+def at_home() -> QuerySet[Bucket]:
+    """This store's buckets, without the copies of other cells' buckets."""
+    copies = BucketDocument.objects.filter(bucket=OuterRef("pk"), kind=ROLE, body__in=COPIES)
+    return Bucket.objects.filter(~Exists(copies))
 
 
 def unavailable(name: str) -> ServiceUnavailable:

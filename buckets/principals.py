@@ -27,7 +27,7 @@ def check(bucket_id: UUID, policy: BucketPolicy, *, may_be_unknown: bool = False
 
 
 @receiver(principals.arn_changed)
-def _rewrite(change: principals.ArnChange, **_: Any) -> None:
+def _rewrite(change: principals.ArnChange | principals.ArnChanges, **_: Any) -> None:
     # This does not take the buckets' locks, which whoever saves a policy holds while waiting for
     # `hold_arns`. Only the changed principal is affected, and its commits check its own revision.
     for row in _policies().select_related("bucket").filter(change.candidates("body")):

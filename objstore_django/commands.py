@@ -39,6 +39,8 @@ class NounCommand(BaseCommand):
     """A command whose first argument is a verb; subclasses declare the verbs."""
 
     requires_system_checks: list[str] = []
+    # A verb that has an answer and still fails sets this message and exit status.
+    failure: tuple[str, int] | None = None
 
     def verbs(self) -> None:
         """Declare each verb with `self.verb(...)`."""
@@ -71,6 +73,8 @@ class NounCommand(BaseCommand):
                 raise
             raise CommandError("The database is not prepared. Run `objstore migrate`.") from None
         self.stdout.write(output)
+        if self.failure is not None:
+            raise CommandError(self.failure[0], returncode=self.failure[1])
 
     def output_of(self, options: Options) -> str:
         """Run the verb in this process."""

@@ -25,10 +25,14 @@ _IDENTITY_NOUNS = frozenset(
 _READING_VERBS = frozenset({"list", "show"})
 # These name a bucket with the option `bucket`; `bucket` itself with `name`.
 _BUCKET_NOUNS = frozenset(
-    {"website", "lifecycle", "lock", "access_log", "inventory", "replication", "tier", "tiering"}
-)
+    {"website", "lifecycle", "lock", "access_log", "inventory", "replication", "tier", "tiering",
+     "cdn", "durability"}
+)  # fmt: skip
 # Django's own, and what only the calling process can use.
 _LOCAL_OPTIONS = frozenset({"does", "stdout", "stderr"})
+
+# The output, the cells that lack a change of identities, and `NounCommand.failure`.
+_Outcome = tuple[str, list[str], tuple[str, int] | None]
 
 
 def run(command: NounCommand, noun: str, options: Options) -> str:
@@ -42,14 +46,14 @@ def run(command: NounCommand, noun: str, options: Options) -> str:
     if cell == here.cell:
         output, behind = _run_here(command, noun, options)
     else:
-        output, behind = _run_in(here, cell, noun, options)
+        output, behind, command.failure = _run_in(here, cell, noun, options)
     if behind:
         command.stderr.write(propagation.warning(behind))
     return output
 
 
 @operation
-def run_command(noun: str, options: dict[str, Any]) -> tuple[str, list[str]]:
+def run_command(noun: str, options: dict[str, Any]) -> _Outcome:
     here = membership.require()
     if (
         noun not in _IDENTITY_NOUNS | _BUCKET_NOUNS | {"bucket"}
@@ -60,7 +64,8 @@ def run_command(noun: str, options: dict[str, Any]) -> tuple[str, list[str]]:
     assert isinstance(command, NounCommand)
     try:
         with acting_as(command_context(f"{noun} {options['verb']}")):
-            return _run_here(command, noun, options | {"does": command.verb_named(options["verb"])})
+            options["does"] = command.verb_named(options["verb"])
+            return *_run_here(command, noun, options), command.failure
     except CommandError as error:
         raise InvalidRequest(str(error)) from None
 
@@ -79,10 +84,14 @@ def _run_here(command: NounCommand, noun: str, options: Options) -> tuple[str, l
     return output, propagation.propagate() if noun in _IDENTITY_NOUNS else []
 
 
-def _run_in(here: Membership, cell: str, noun: str, options: Options) -> tuple[str, list[str]]:
+def _run_in(here: Membership, cell: str, noun: str, options: Options) -> _Outcome:
     sent = {name: value for name, value in options.items() if name not in _LOCAL_OPTIONS}
     try:
-        output, behind = calls.call(
+        # The other cell would get a dict or a text in place of these, and might misread it.
+        orjson.dumps(
+            sent, option=orjson.OPT_PASSTHROUGH_DATACLASS | orjson.OPT_PASSTHROUGH_DATETIME
+        )
+        output, behind, failure = calls.call(
             here, cell, run_command.__name__, timeout_s=None, noun=noun, options=sent
         )
     except orjson.JSONEncodeError:
@@ -91,4 +100,4 @@ def _run_in(here: Membership, cell: str, noun: str, options: Options) -> tuple[s
         if noun in _IDENTITY_NOUNS:
             raise calls.directory_unavailable(here) from None
         raise
-    return output, behind
+    return output, behind, failure

@@ -9,8 +9,9 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Count, F, Min, Q, QuerySet, Sum
 
+from buckets import directory
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
-from buckets.models import ENABLED, Bucket
+from buckets.models import ENABLED
 from buckets.values import BucketView
 from core import clock
 from core.errors import InvalidArgument, InvalidRequest
@@ -42,7 +43,11 @@ def remote_of(bucket: BucketView, arn: str) -> Remote | None:
 
 def local_destination(bucket: BucketView, arn: str) -> BucketView:
     _, name = parse_destination(arn)
-    row = Bucket.objects.filter(name=name, tenant_id=bucket.tenant_id, versioning=ENABLED).first()
+    row = (
+        directory.at_home()
+        .filter(name=name, tenant_id=bucket.tenant_id, versioning=ENABLED)
+        .first()
+    )
     if row is None or row.id == bucket.id:
         raise InvalidRequest(
             f"{name} must be another bucket of this tenant, with versioning enabled."

@@ -43,7 +43,7 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument(
         "--default-retention",
-        type=_retention,
+        type=_checked_retention,
         metavar="MODE:PERIOD",
         help="Of new versions, such as governance:30d or compliance:7y; or none.",
     )
@@ -54,7 +54,7 @@ def apply(name: str, options: Options) -> None:
     bucket = control.get(name)
     if options["encryption"] or options["kms_key"]:
         _set_encryption(bucket, _ALGORITHMS[options["encryption"] or SSE_KMS], options["kms_key"])
-    retention = options["default_retention"]
+    retention = options["default_retention"] and _retention(options["default_retention"])
     if retention and not (options["object_lock"] or bucket.object_lock):
         raise CommandError("A default retention needs --object-lock, which cannot be undone.")
     if retention or (options["object_lock"] and not bucket.object_lock):
@@ -82,6 +82,12 @@ def _set_encryption(bucket: BucketView, algorithm: str | None, key: str | None) 
         control.configure(bucket.id, replace(present, algorithm=algorithm, key_id=key), actor=ACTOR)
     else:
         control.delete_document(bucket.id, BucketEncryption.KIND, actor=ACTOR)
+
+
+def _checked_retention(text: str) -> str:
+    """The option stays text, so that it can travel to another cell."""
+    _retention(text)
+    return text
 
 
 def _retention(text: str) -> DefaultRetention | str:

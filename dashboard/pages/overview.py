@@ -10,7 +10,7 @@ from django.http import HttpRequest, HttpResponse
 
 from activity import capacity, traffic
 from activity.recorder import FLUSH_EVERY_S, STEPS_S, WHOLE_STORE
-from buckets.models import Bucket
+from buckets import directory
 from core import clock
 from core.errors import InvalidArgument
 from dashboard import attention
@@ -48,7 +48,7 @@ class OverviewView(PageView):
             "ranges": RANGES,
             "range": chosen,
             "charts": _charts(points, step_s) if any(point.requests for point in points) else [],
-            "buckets": Bucket.objects.filter(tenant__in=tenants).count(),
+            "buckets": directory.at_home().filter(tenant__in=tenants).count(),
             "objects": sum(one.objects for one in totals),
             "bytes": sum(one.bytes for one in totals),
         }

@@ -14,20 +14,29 @@ from __future__ import annotations
 
 from uuid import UUID
 
+from buckets import directory
 from buckets.configuration.lifecycle import LifecycleConfiguration
+from objects.engine.parts import STAGED_HEADER
 from objstore_django import statements
 
 
 def stale_uploads(older_than_s: float, after: UUID, limit: int) -> list[UUID]:
-    """Open uploads begun so long ago; whether they rest since then is decided one by one."""
+    """Open uploads begun so long ago; whether they rest since then is decided one by one.
+
+    In a namespace only a writable home ends a client's upload, since copies lack its rules.
+    """
     return [
         row[0]
         for row in statements.rows(
             "SELECT id FROM upload WHERE state = 'open'"
             " AND initiated < clock_timestamp() - make_interval(secs => %s) AND id > %s"
+            " AND (headers ? %s OR NOT EXISTS (SELECT FROM bucket_document d"
+            " WHERE d.bucket_id = upload.bucket_id AND d.kind = %s))"
             " ORDER BY id LIMIT %s",
             older_than_s,
             after,
+            STAGED_HEADER,
+            directory.ROLE,
             limit,
         )
     ]

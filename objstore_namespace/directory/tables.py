@@ -15,10 +15,12 @@ from django.contrib.auth.models import User
 from django.db import IntegrityError, connection, transaction
 from django.db.models import ProtectedError
 
+from buckets.models import TempUrlKey
 from core import crypto
 from core.errors import BadFormat
 from journal import registry, schema
 from objstore_django import statements
+from objstore_namespace.directory import arns
 from objstore_namespace.models import SyncState
 from tenants.models import Tenant
 
@@ -113,12 +115,13 @@ def select(table: Table, condition: str, *parameters: object, suffix: str = "") 
 def apply(rows: Mapping[str, Sequence[Row]], gone: Mapping[str, Sequence[object]]) -> None:
     """In a transaction. Writing a row raises its revision, even if it has not changed."""
     allow_changing_the_copy()
-    for table in reversed(ALL):
-        if keys := gone.get(table.name):
-            _delete(table, keys)
-    for table in ALL:
-        if changed := rows.get(table.name):
-            _write(table, changed)
+    with arns.following(rows, gone):
+        for table in reversed(ALL):
+            if keys := gone.get(table.name):
+                _delete(table, keys)
+        for table in ALL:
+            if changed := rows.get(table.name):
+                _write(table, changed)
 
 
 def difference(table: Table, present: list[Row], wanted: list[Row]) -> tuple[list[Row], list[Any]]:
@@ -197,6 +200,8 @@ def _delete(table: Table, keys: Sequence[Any]) -> None:
         for tenant in Tenant.objects.filter(pk__in=keys):
             _delete_tenant(tenant)
     else:
+        if table.name == "access_key":  # the directory knows only those of its own buckets
+            TempUrlKey.objects.filter(access_key_id__in=keys).delete()
         _delete_rows(table, keys)
 
 

@@ -8,6 +8,7 @@ deleted here comes back.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import Any, TypedDict
 from uuid import UUID, uuid5
 
@@ -42,9 +43,18 @@ class Target(TypedDict):
 
 @operation
 async def offer_items(
-    store: Store, _: Body, target: Target, versions: list[Row], uploads: list[Row], gone: list[Row]
+    store: Store,
+    _: Body,
+    target: Target,
+    versions: list[Row],
+    uploads: list[Row],
+    gone: list[Row],
+    tiers: Sequence[str] = (),
 ) -> dict[str, Any]:
-    """Apply what needs no data. Returns the versions and parts that do, and what failed."""
+    """Apply what needs no data. Returns the versions and parts that do, and what failed.
+
+    `tiers` are the storage classes that must be remote tiers here, as they are at the sender.
+    """
     writer = await _Writer.open(store, target)
     known, open_uploads, deleted = await store.ask(_present, target, versions, uploads)
     needed: dict[str, list[int]] = {}
@@ -55,6 +65,8 @@ async def offer_items(
             if kind == "gone":
                 await writer.remove(row)
             elif kind == "version" and await writer.update_version(row, known.get(row["id"])):
+                if row["storage_class"] in tiers:
+                    writer.require_tier(row["storage_class"])
                 needed[row["id"]] = await writer.staged_numbers(row)
             elif kind == "upload":
                 needed[row["id"]] = await writer.update_upload(row, open_uploads.get(row["id"]))
@@ -142,6 +154,11 @@ class _Writer:
     @classmethod
     async def open(cls, store: Store, target: Target) -> _Writer:
         return cls(store, target, await data.find(store, target["name"], target["bucket_id"]))
+
+    def require_tier(self, name: str) -> None:
+        """S3's own classes exist in every cell, but on the drives until they are registered."""
+        if not self._bucket.storage_class(name).is_remote:
+            raise InvalidRequest(f"That cell has no remote tier {name}. Add that first.")
 
     async def remove(self, gone: Row) -> None:
         if gone["kind"] == "upload":

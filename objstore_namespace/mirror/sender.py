@@ -183,7 +183,11 @@ class Sender:
                 await asyncio.gather(*(attempt(row, 0, add_key(row)) for row in uploads))
                 uploads = [row for row in uploads if row["id"] not in failed]
                 answer = await self._call(
-                    receiver.offer_items, versions=versions, uploads=uploads, gone=gone
+                    receiver.offer_items,
+                    versions=versions,
+                    uploads=uploads,
+                    gone=gone,
+                    tiers=await self._needed_tiers(store),
                 )
                 failed |= answer["failed"]
                 needed = answer["needed"]
@@ -205,6 +209,14 @@ class Sender:
         if self._broken is not None:
             raise self._broken
         return failed
+
+    async def _needed_tiers(self, store: Store) -> list[str]:
+        """A move must not empty an archive onto drives. A standby or a merge saves data anyhow."""
+        if self._merges or self.mirror.purpose != Mirror.Purpose.MOVE:
+            return []
+        bucket = (await data.find(store, self.target["name"], self.target["bucket_id"])).bucket
+        assert bucket is not None
+        return [name for name, found in bucket.storage_classes.items() if found.is_remote]
 
     async def _call(self, operation: Any, **arguments: Any) -> Any:
         """A request whose outcome is unknown ends the run: the next ticket fences it."""

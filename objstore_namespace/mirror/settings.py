@@ -14,6 +14,7 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from buckets import control, directory
+from buckets.configuration.access import BucketPolicy
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.notifications import Notifications
@@ -28,9 +29,11 @@ from kms import control as kms
 from objstore_django import statements
 from objstore_events.models import EventTarget
 from objstore_inventory.models import InventoryReport
+from objstore_namespace.directory import arns
 from objstore_namespace.models import Holding
 from replication import backlog, claims, links
 from replication.models import Link, Remote
+from tenants.iam import principals
 
 Settings = dict[str, Any]
 
@@ -42,12 +45,15 @@ _DORMANT_KINDS = frozenset(
     {"lifecycle", "version_retention", "notification", "replication", "logging",
      "intelligent_tiering"}
 )  # fmt: skip
+_POLICY = BucketPolicy.KIND
 _INVENTORY = "inventory_reports"
 _REPORT_COLUMNS = ("id", "name", "settings", "destination_tenant_id", "last_started")
 _KEY_COLUMNS = ("id", "tenant_id", "slot", "access_key_id", "user_id")
 
 
+@transaction.atomic
 def export(bucket: Bucket) -> Settings:
+    principals.hold_arns()
     documents = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
     keys = TempUrlKey.objects.filter(bucket=bucket).values(*_KEY_COLUMNS, "secret")
     waiting = Holding.objects.filter(pk=bucket.id).values_list("dormant", flat=True).first() or {}
@@ -57,6 +63,7 @@ def export(bucket: Bucket) -> Settings:
         if bucket.follows_default
         else bucket.storage_policy,
         "documents": {kind: body for kind, body in documents.items() if kind not in _DORMANT_KINDS},
+        "principals": arns.bindings_of(policy) if (policy := documents.get(_POLICY)) else None,
         "dormant": waiting | _active(bucket),
         "temp_url_keys": [
             key | {"secret": open_key(key["id"], key["secret"]).hex()} for key in keys
@@ -66,6 +73,10 @@ def export(bucket: Bucket) -> Settings:
 
 def apply(bucket: Bucket, settings: Settings) -> None:
     """Make a copy's settings those of its home. The caller holds the bucket's lock."""
+    principals.hold_arns()
+    documents = dict(settings["documents"])
+    if settings.get("principals"):
+        documents[_POLICY] = arns.translate(documents[_POLICY], settings["principals"])
     wanted = settings["bucket"] | control.storage_columns(
         bucket.tenant_id, settings["storage_policy"]
     )
@@ -73,8 +84,8 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     if not same.exists():
         Bucket.objects.filter(pk=bucket.pk).update(**wanted)
     present = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
-    bucket.documents.filter(kind__in=present.keys() - settings["documents"].keys()).delete()
-    for kind, body in settings["documents"].items():
+    bucket.documents.filter(kind__in=present.keys() - documents.keys()).delete()
+    for kind, body in documents.items():
         if present.get(kind) != body:
             _put_document(bucket, kind, body)
     keys = TempUrlKey.objects.filter(bucket=bucket)

@@ -44,7 +44,7 @@ from objstore_namespace.transport.pool import PROBE_PATH
 from objstore_site.cell.operations import Operations, in_thread
 from objstore_site.console.application import Console
 from objstore_site.console.cells import CONSOLE
-from objstore_site.console.exchange import ENVELOPE
+from objstore_site.console.peers import ENVELOPE
 from objstore_swift import cells as swift_cells
 from objstore_swift import gateway as swift
 from s3 import cells as s3_cells

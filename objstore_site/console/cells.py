@@ -36,7 +36,7 @@ from objstore_namespace.transport.connection import Headers
 from objstore_namespace.transport.forwarding import Envelope
 from objstore_namespace.transport.pool import pool_of
 from objstore_site.console import peers
-from objstore_site.console.exchange import ENVELOPE
+from objstore_site.console.peers import ENVELOPE
 from rest import cells, problems
 from rest.views import ApiView
 from tenants import tokens

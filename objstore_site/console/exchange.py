@@ -13,6 +13,7 @@ from django.http.response import HttpResponseBase
 from core.errors import EntityTooLarge, IncompleteBody, InvalidRequest, InvalidURI, RequestTimeout
 from core.io import progress
 from core.io.streams import PIECE, SMALL
+from objstore_site.console.peers import ENVELOPE
 from rest.transfers import RAW_HEADERS
 from rest.views import TLS_VERSION
 
@@ -21,8 +22,6 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
 SEND_BYTES = 256 << 10
-# In the scope and the WSGI environment of a request that another cell has forwarded.
-ENVELOPE = "objstore.envelope"
 
 
 class Exchange:

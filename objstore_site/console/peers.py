@@ -10,6 +10,9 @@ from django.http import HttpRequest
 from core.config import config
 from core.proxies import TrustedProxies, parse_address
 
+# In the scope and the WSGI environment of a request that another cell has forwarded.
+ENVELOPE = "objstore.envelope"
+
 
 def address(request: HttpRequest) -> str | None:
     """The client's address; of IPv6 the network, in which one client has as many as it likes."""
@@ -25,7 +28,8 @@ def address(request: HttpRequest) -> str | None:
 
 def apply_trusted_proxies(environ: dict[str, Any]) -> None:
     """Resolve a WSGI request's forwarding headers and remove them, if `proxy.trusted` is set."""
-    if networks := config().proxy.trusted:
+    # Of a forwarded request, the cell that the client reached has resolved them.
+    if (networks := config().proxy.trusted) and environ.get(ENVELOPE) is None:
         environ["REMOTE_ADDR"], environ["wsgi.url_scheme"] = TrustedProxies(networks).resolve(
             environ.get("REMOTE_ADDR", ""),
             environ["wsgi.url_scheme"],

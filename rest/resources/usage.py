@@ -10,7 +10,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from buckets.models import Bucket
+from buckets import directory
 from objects.services import buckets
 from objects.services.reports import usage
 from rest.owners import TenantQuery
@@ -46,7 +46,7 @@ class UsageListView(ApiView):
         """The usage of each bucket. Operators see those of all tenants."""
         query = self.query(TenantQuery)
         tenants = filtered(self.identity.tenants(), query, tenant="name")
-        rows = Bucket.objects.select_related("tenant").filter(tenant__in=tenants)
+        rows = directory.at_home().select_related("tenant").filter(tenant__in=tenants)
         page = paginate(rows, BucketUsageSerializer, query, "name")
         listed = {UUID(row["id"]): row for row in page.data["results"]}
         for bucket_id, totals in usage.of_buckets(listed).items():

@@ -19,6 +19,7 @@ from core.errors import (
     InvalidRequest,
     SignatureDoesNotMatch,
 )
+from core.namespace import has_region
 from core.signing import sigv2, sigv4, sigv4_claim
 from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
 
@@ -64,7 +65,7 @@ class FormSignature:
         if is_v2:
             return cls(fields["awsaccesskeyid"], fields["signature"], fields["policy"], None, token)
         parts = _CREDENTIAL.fullmatch(fields["x-amz-credential"])
-        if parts is None or parts[3] != settings.region:
+        if parts is None or not (parts[3] == settings.region or has_region(parts[3])):
             raise InvalidArgument(
                 f"Expected KEY/YYYYMMDD/{settings.region}/s3/aws4_request.",
                 argument_name="x-amz-credential",

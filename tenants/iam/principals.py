@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import reduce
+from operator import or_
 
 from django.db import connection
 from django.db.models import Q
@@ -25,10 +27,11 @@ DELETED = ":deleted"
 # In the audit log. The change may come from another tenant, whose users are not shown.
 ACTOR = "system"
 
+_MAX_CONDITIONS = 20
 _WILDCARD = re.compile(r"[*?]")
 _ARN = re.compile(r"arn:aws:(?P<service>iam|sts)::(?P<account>[^:]+)(:(?P<resource>.*))?", re.S)
 
-# Sent with `change`, an `ArnChange`, for the packages above that store policies.
+# Sent with `change`, an `ArnChange` or `ArnChanges`, for the packages above that store policies.
 arn_changed = Signal()
 
 
@@ -67,6 +70,37 @@ class ArnChange:
         sessions = f"assumed-role/{self.old.rpartition('/')[2]}/"
         is_session = self.old.startswith("role/") and resource.startswith(sessions)
         return name + DELETED if resource == self.old or is_session else name
+
+
+@dataclass(frozen=True)
+class ArnChanges:
+    """Changes whose order is unknown. Each is about the principal that had its ARN before all."""
+
+    changes: tuple[ArnChange, ...]
+
+    def __bool__(self) -> bool:
+        return bool(self.changes)
+
+    def candidates(self, column: str) -> Q:
+        if len(self.changes) > _MAX_CONDITIONS:
+            return Q()
+        return reduce(or_, (change.candidates(column) for change in self.changes))
+
+    def apply(self, text: str) -> str:
+        names = " ".join(principals.names_in(text))
+        relevant = [one for one in self.changes if (one.old or "").rpartition("/")[2] in names]
+
+        def rewrite(name: str, is_denied: bool) -> str:
+            results = (one._rewrite(name, is_denied) for one in relevant)
+            return next((result for result in results if result != name), name)
+
+        return principals.rewritten(text, rewrite)
+
+
+def rewrite_bucket_policies(changes: ArnChanges) -> None:
+    """In a cell that copies the directory. Trust policies arrive there already rewritten."""
+    _lock(shared=False)
+    arn_changed.send(ArnChange, change=changes)
 
 
 def follow_move(old_arn: str, entity: AccountUser | IamRole) -> None:

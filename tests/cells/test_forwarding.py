@@ -264,3 +264,17 @@ def test_one_dashboard_session_reaches_the_other_cell_and_the_directory(east, we
     for cell in (east, west):
         page = requests.get(f"{cell.console}/ui/buckets/{bucket}/", cookies={"sessionid": cookie})
         assert "/ui/login/" in page.url
+
+
+def test_a_post_form_may_be_signed_for_any_region(east, west):
+    bucket = west.bucket()
+    form = east.client(signature_version="s3v4").generate_presigned_post(bucket, "form")
+    assert east.region in form["fields"]["x-amz-credential"]
+    assert requests.post(form["url"], form["fields"], files={"file": b"sent"}).status_code == 204
+    assert west.s3.get_object(Bucket=bucket, Key="form")["Body"].read() == b"sent"
+
+
+def test_a_command_sets_the_default_retention_of_the_other_cells_bucket(east, west):
+    options = ("--object-lock", "--default-retention", "governance:3d")
+    shown = east.store.manage_json("bucket", "set", west.bucket(), *options)
+    assert shown["default_retention"] == "governance:3d"

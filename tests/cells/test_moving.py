@@ -8,7 +8,7 @@ import pytest
 import requests
 
 from tests.cells.writers import Writers
-from tests.support.cells import error_code, history, move
+from tests.support.cells import error_code, history, move, wait_until_moved
 
 pytestmark = pytest.mark.cluster
 
@@ -177,3 +177,24 @@ def test_a_bucket_that_works_with_another_does_not_move_unasked(east):
     for bucket in (source, logs):
         refusal = east.rest("POST", f"buckets/{bucket}/move", 409, json={"cell": "west"})
         assert f"{source} writes access logs to {logs}" in refusal.text
+
+
+def test_a_move_waits_for_the_tier_of_archived_objects(east, west, tmp_path_factory):
+    def add_tier(cell):
+        options = {"location": str(tmp_path_factory.mktemp(cell.name))}
+        tier = {"name": "DEEP_ARCHIVE", "backend": "filesystem", "options": options}
+        cell.rest("POST", "storage-classes", json=tier)
+
+    add_tier(east)
+    bucket = east.bucket()
+    east.s3.put_object(Bucket=bucket, Key="k", Body=b"cold", StorageClass="DEEP_ARCHIVE")
+    east.rest("POST", f"buckets/{bucket}/move", json={"cell": "west"})
+    east.wait(lambda: "no remote tier DEEP_ARCHIVE" in str(east.placement(bucket)), "the refusal")
+    assert east.placement(bucket)["cell"] == "east"
+    add_tier(west)
+    east.sql("UPDATE namespace_pending SET retry_at = NULL")
+    wait_until_moved(bucket, east, west)
+    west.wait(
+        lambda: error_code(west.s3.get_object, Bucket=bucket, Key="k") == "InvalidObjectState",
+        "the transition",
+    )

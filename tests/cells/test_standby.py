@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from botocore.exceptions import ClientError
 
 from tests.support.cells import (
     add_standby,
@@ -112,3 +113,19 @@ def test_a_default_gives_each_new_bucket_a_standby_that_goes_with_it(east, west)
     east.s3.delete_object(Bucket=bucket, Key="k", VersionId=version)
     west.s3.delete_bucket(Bucket=bucket)
     west.wait(lambda: not west.has_copy(bucket), "the standby's removal")
+
+
+def test_a_standby_is_no_target_and_counts_in_no_usage_report(east, west):
+    bucket, source = west.bucket(versioned=True), east.bucket(versioned=True)
+    put(west, bucket, "k", "x")
+    before = east.get("tenants/default/usage")
+    add_standby(bucket, west, east)
+    assert east.get("tenants/default/usage")["bytes"] <= before["bytes"]
+    assert bucket not in str(east.get("usage?limit=1000"))
+    rules = {"rules": [{"destination": f"arn:aws:s3:::{bucket}"}]}
+    assert (
+        "another bucket" in east.rest("PUT", f"buckets/{source}/replication", 400, json=rules).text
+    )
+    logging = {"LoggingEnabled": {"TargetBucket": bucket, "TargetPrefix": ""}}
+    with pytest.raises(ClientError, match="does not exist"):
+        east.s3.put_bucket_logging(Bucket=source, BucketLoggingStatus=logging)

@@ -5,6 +5,7 @@ Here: gauges read from tables. Not here: counters, which the process that counts
 
 from __future__ import annotations
 
+from buckets.directory import IS_AT_HOME
 from core import clock
 from core.config import config
 from core.observability import metrics
@@ -32,7 +33,7 @@ USAGE = """
 SELECT b.name, u.objects, u.bytes FROM usage u JOIN bucket b ON b.id = u.bucket_id
 ORDER BY u.bytes DESC LIMIT %(most)s
 """
-QUOTAS = """
+QUOTAS = f"""
 WITH used AS (
     SELECT b.name, b.tenant_id, b.quota_bytes, b.quota_objects, coalesce(u.objects, 0) AS objects,
            coalesce(u.bytes, 0) + (
@@ -40,6 +41,7 @@ WITH used AS (
                WHERE x.bucket_id = b.id AND x.state = 'open') AS bytes
     FROM bucket b JOIN tenant t ON t.id = b.tenant_id LEFT JOIN usage u ON u.bucket_id = b.id
     WHERE coalesce(b.quota_bytes, b.quota_objects, t.quota_bytes, t.quota_objects) IS NOT NULL
+      AND {IS_AT_HOME}
 ), scopes AS (
     SELECT 'bucket' AS scope, name, bytes, objects, quota_bytes, quota_objects FROM used
     UNION ALL

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from uuid import UUID
 
+from buckets.directory import IS_AT_HOME
 from objstore_django import statements
 
 # One statement, so a concurrent fold is counted exactly once.
@@ -14,7 +15,7 @@ SELECT b.{column}, sum(u.bytes)::bigint, sum(u.objects)::bigint, sum(u.versions)
 FROM (SELECT bucket_id, bytes, objects, versions FROM usage
       UNION ALL SELECT bucket_id, bytes, objects, versions FROM usage_delta) u
 JOIN bucket b ON b.id = u.bucket_id
-WHERE b.{column} = ANY (%(ids)s::uuid[]) GROUP BY 1
+WHERE b.{column} = ANY (%(ids)s::uuid[]) AND {condition} GROUP BY 1
 """
 
 
@@ -30,9 +31,10 @@ def of_buckets(ids: Iterable[UUID]) -> dict[UUID, Totals]:
 
 
 def of_tenants(ids: Iterable[UUID]) -> dict[UUID, Totals]:
-    return _totals("tenant_id", list(ids))
+    """In a namespace, of the buckets whose home is this cell."""
+    return _totals("tenant_id", list(ids), IS_AT_HOME)
 
 
-def _totals(column: str, ids: list[UUID]) -> dict[UUID, Totals]:
-    rows = statements.rows(_TOTALS.format(column=column), ids=ids)
+def _totals(column: str, ids: list[UUID], condition: str = "true") -> dict[UUID, Totals]:
+    rows = statements.rows(_TOTALS.format(column=column, condition=condition), ids=ids)
     return dict.fromkeys(ids, Totals()) | {row[0]: Totals(*row[1:]) for row in rows}

@@ -1,7 +1,5 @@
 """`manage.py replication status|failures|verify`."""
 
-from typing import Any
-
 from django.core.management.base import CommandError
 
 from jobs.progress_bar import wait_with_progress
@@ -13,7 +11,6 @@ from replication.report_text import DIFFERS, differs, report_text
 
 class Command(NounCommand):
     help = "Inspect and verify replication."
-    _differs = False
 
     def verbs(self) -> None:
         status = self.verb("status", self.status, "Show the lag of each destination.")
@@ -27,13 +24,6 @@ class Command(NounCommand):
         verify.add_argument(
             "--all", action="store_true", help="Include replicas, and objects older than the rules."
         )
-
-    def handle(self, *args: Any, **options: Any) -> None:
-        super().handle(*args, **options)
-        if self._differs and not options["repair"]:
-            raise CommandError(
-                "The sides differ; --repair sends what is missing.", returncode=DIFFERS
-            )
 
     def status(self, options: Options) -> Answer:
         return [links.describe(link) for link in _links(options)]
@@ -61,7 +51,8 @@ class Command(NounCommand):
             reports.append(
                 {"bucket": link.bucket.name, "destination": link.destination, **(link.report or {})}
             )
-        self._differs = any(map(differs, reports))
+        if any(map(differs, reports)) and not options["repair"]:
+            self.failure = ("The sides differ; --repair sends what is missing.", DIFFERS)
         if options["json"] or not reports:
             return reports
         return "\n\n".join(
