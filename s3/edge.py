@@ -103,7 +103,7 @@ def _require_known_visitor(call: Call) -> None:
     if call.peer or call.served is None:
         return
     if cacheability.depends_on_address(call.served, call):
-        raise AccessDenied("The policy tests the visitor's address, which this CDN does not send.")
+        raise AccessDenied("This read may depend on the visitor's address, which the CDN omits.")
 
 
 # It stands for the request until that turns out to be a website's or a GetObject.

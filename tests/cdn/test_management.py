@@ -227,6 +227,12 @@ def test_a_swift_manifest_is_served_but_not_cached(site, attached, api, s3, buck
     answer = fill(site, attached["host"], f"/k?{urlsplit(url).query}")
     assert (answer.body, answer["x-accel-expires"]) == (b"one", "0")
 
+    blocked = {"Effect": "Deny", "Action": "s3:*", "Resource": f"arn:aws:s3:::{bucket}/parts/*"}
+    blocked["Condition"] = {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}
+    user = api.new_user({"Effect": "Allow", "Action": "*", "Resource": "*"}, blocked)
+    own = user.post("presign", {"bucket": bucket, "key": "k", "cdn": True}).json()["url"]
+    assert fill(site, attached["host"], f"/k?{urlsplit(own).query}").status == 403
+
     elsewhere = api.new_bucket()
     s3.put_object(Bucket=elsewhere, Key="parts/1", Body=b"not attached")
     api.swift("PUT", f"/{bucket}/k", headers={"x-object-manifest": f"{elsewhere}/parts/"})
