@@ -31,6 +31,8 @@ class Forwarded:
 
 # How long a process that serves requests may take to notice a change, before and after joining.
 UNJOINED_POLL_S, POLL_S = 2.0, 0.5
+# The reason that `/ready` gives.
+ISOLATED = "this cell has been cut off from the namespace's directory for too long"
 # In the run directory of a home whose store has joined.
 JOINED_FILE = "namespace-joined"
 

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING
 
 from core.config import Config
 from core.config import config as current_config
-from core.namespace import JOINED_FILE
+from core.namespace import ISOLATED, JOINED_FILE
 from core.tls import server_context
 from objstore_site.backups import last_run
 from objstore_site.hosts import membership, remembered
@@ -154,7 +154,6 @@ class Runner:
         self._launch(plan.doors())
         background = plan.background()
         self._wait_until_ready(background)
-        terminal.step("gateway", "ready")
         self._launch(background)
         terminal.step("background", "worker, beat, console and metrics started")
         if membership.has_joined(home.path):
@@ -258,6 +257,10 @@ class Runner:
         deadline = monotonic() + READY_WITHIN_S
         said = 0
         while reason := _unready(self.config, timeout_s=6 if self.cluster else 10):
+            if ISOLATED in reason:
+                # Only the cell port's process, which starts afterwards, can end that.
+                self.terminal.step("gateway", "refuses requests until it reaches the directory")
+                return
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             if self.cluster is None and monotonic() > deadline:
@@ -270,6 +273,7 @@ class Runner:
                 said = waited
                 self.terminal.step("gateway", f"not ready yet: {reason}")
             self._sleep(0.1)
+        self.terminal.step("gateway", "ready")
 
     def _give_up_on_the_hopeless(self) -> None:
         for child in self.children:

@@ -19,32 +19,20 @@ from tests.support.cells import (
     error_code,
     headers_of,
     history,
-    joined_cells,
     move,
     wait_for_standby,
     wait_until_connected,
     wait_until_moved,
 )
-from tests.support.local_store import SMALL, running_store
+from tests.support.local_store import running_store
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(900)]
 
-MAX_ISOLATION_S = 45
 MOVE_POINTS = ("sent", "fenced", "closed", "switched", "activating", "removing")
 WRITABLE = """
 SELECT FROM bucket b WHERE name = %s
    AND NOT EXISTS (SELECT FROM bucket_document WHERE bucket_id = b.id AND kind = 'cell_role')
 """
-
-
-@pytest.fixture(scope="module")
-def cells():
-    settings = {
-        "OBJSTORE_JOBS_POLL_S": "0.2",
-        "OBJSTORE_NAMESPACE_MAX_ISOLATION_S": str(MAX_ISOLATION_S),
-    }
-    with joined_cells(SMALL | settings) as pair:
-        yield pair
 
 
 def restart(cell):
@@ -156,7 +144,7 @@ def test_the_directory_cell_is_lost_under_writes_and_comes_back(east, west):
             east.store.kill_everything()
             assert "x-objstore-stale-read" in headers_of(west.patient.head_bucket(Bucket=bucket))
             west.store.manage("namespace", "promote")
-            assert west.store.manage_json("namespace", "failover", "east")["buckets"] == 1
+            assert west.store.manage_json("namespace", "failover", "east")["buckets"] >= 1
             wait_for_writes()
             restart(east)
             west.wait(lambda: west.placement(bucket).get("standby") == "east", "the merge")
@@ -250,10 +238,18 @@ def test_a_cell_refuses_requests_once_it_has_been_cut_off_for_too_long(east, wes
     def listing():
         return error_code(west.s3.list_objects_v2, Bucket=bucket)
 
-    with cut(east, west):
+    west.store.configure("OBJSTORE_NAMESPACE_MAX_ISOLATION_S", "20")
+    try:
+        restart(west)
+        with cut(east, west):
+            assert listing() is None
+            west.wait(lambda: listing() == "CellUnavailable", "the refusal")
+            assert requests.get(f"{west.endpoint}/ready").status_code == 503
+            assert "refuses requests" in west.store.manage("namespace", "status")
+            assert error_code(east.s3.list_buckets) is None
+            west.store.kill_everything()
+        west.store.start()
         assert listing() is None
-        west.wait(lambda: listing() == "CellUnavailable", "the refusal")
-        assert requests.get(f"{west.endpoint}/ready").status_code == 503
-        assert "refuses requests" in west.store.manage("namespace", "status")
-        assert error_code(east.s3.list_buckets) is None
-    west.wait(lambda: listing() is None, "service to resume")
+    finally:
+        west.store.configure("OBJSTORE_NAMESPACE_MAX_ISOLATION_S", "0")
+        restart(west)

@@ -92,6 +92,10 @@ class LocalStore:
     def swift_url(self) -> str:
         return f"http://127.0.0.1:{self._ports[6]}"
 
+    def configure(self, name: str, value: str) -> None:
+        """From the next start on."""
+        self._settings[name] = value
+
     def enable_swift(self) -> None:
         """From the next start on."""
         self._settings["OBJSTORE_SWIFT_PORT"] = str(self._ports[6])

@@ -47,7 +47,7 @@ class Readiness:
         if self.is_being_replaced:
             return ["writes keep failing in this worker; it is being replaced"]
         if namespace.shared is not None and namespace.shared.is_isolated:
-            return ["this cell has been cut off from the namespace's directory for too long"]
+            return [namespace.ISOLATED]
         async with self._lock:
             if monotonic() - self._asked_at >= _REMEMBER_S:
                 found = await asyncio.gather(self.storage_problem(), self._delivery())
