@@ -31,6 +31,7 @@ from objects.metadata.queries import Upload
 from objects.store import Store
 from objects.values import chunks
 from objects.values.draft import Draft
+from objects.values.staged import STAGED_HEADER
 from replication import protection, receive
 from replication.destination_access import Writer
 from replication.manifest import Manifest, Progress
@@ -106,7 +107,7 @@ class Staging:
 
     async def load(self) -> None:
         lanes, where = self._store.lanes, (self._bucket.id, self._key)
-        row = await lanes.fetch_one(MISC, _FIND, (*where, parts.STAGED_HEADER, self._name))
+        row = await lanes.fetch_one(MISC, _FIND, (*where, STAGED_HEADER, self._name))
         self._upload = await queries.upload(lanes, row[0], *where) if row else None
         self._pieces = await lanes.fetch(MISC, _PIECES, (row[0], f"%{_ETAG_SUFFIX}")) if row else []
 
@@ -148,7 +149,7 @@ class Staging:
         kept = ("bucket_id", "key", "storage_class", "storage_policy")
         body: dict[str, Any] = {name: version.body[name] for name in kept} | {
             "id": new_id(),
-            "headers": {parts.STAGED_HEADER: self._name},
+            "headers": {STAGED_HEADER: self._name},
             "metadata": {},
             "tags": {},
             "lock_hold": False,

@@ -22,10 +22,6 @@ ABORTING = failpoints.declare(
 )
 
 
-# Marks an upload that holds the pieces of a large replica or import. No S3 request can set it.
-STAGED_HEADER = "x-objstore-staged"
-
-
 async def data_key_of(store: Store, upload: Upload, customer_key: bytes | None) -> DataKey | None:
     """The key that the upload's parts are encrypted with."""
     envelope = upload.envelope

@@ -16,7 +16,7 @@ from uuid import UUID
 
 from buckets import directory
 from buckets.configuration.lifecycle import LifecycleConfiguration
-from objects.engine.parts import STAGED_HEADER
+from objects.values.staged import STAGED_HEADER
 from objstore_django import statements
 
 

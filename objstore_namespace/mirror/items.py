@@ -9,7 +9,7 @@ from uuid import UUID
 
 import orjson
 
-from objects.engine.parts import STAGED_HEADER
+from objects.values.staged import STAGED_HEADER
 from objstore_django import statements
 
 Row = dict[str, Any]

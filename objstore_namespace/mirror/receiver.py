@@ -18,7 +18,6 @@ from core.db.pools import MISC
 from core.errors import InvalidRequest, NoSuchUpload, OperationAborted, SlowDown, StoreError
 from core.io.streams import Body
 from core.names import new_id
-from objects.engine.parts import STAGED_HEADER
 from objects.engine.writing import policy_of_new, tiering_of_new
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row as CommitRow
@@ -26,6 +25,7 @@ from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.store import Store
 from objects.values.draft import Draft
+from objects.values.staged import STAGED_HEADER
 from objstore_namespace.mirror import copies, data, items, tracking
 from objstore_namespace.mirror.items import Row
 from objstore_namespace.models import Mirror

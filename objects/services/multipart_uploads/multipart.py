@@ -29,7 +29,7 @@ from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
 from objects.encryption import data_keys
 from objects.engine import parts as stored_parts
-from objects.engine.parts import STAGED_HEADER, data_key_of, part_draft, part_row, require_open
+from objects.engine.parts import data_key_of, part_draft, part_row, require_open
 from objects.engine.quotas import check_room
 from objects.engine.writing import (
     commit_taken,
@@ -52,6 +52,7 @@ from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
 from objects.values.envelope import EncryptionRequest, Envelope
 from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
+from objects.values.staged import STAGED_HEADER
 from objects.values.validation import check_object, check_size
 
 COMPLETING = failpoints.declare(
