@@ -1,4 +1,4 @@
-"""Copies, batch items and usage across cells; `objects.services.other_cells` describes them.
+"""Copies, batch items, deletes and usage across cells, as `objects.services.other_cells` asks.
 
 The cell that has authenticated a client names its credential, and the other cell authorizes it.
 """
@@ -26,15 +26,17 @@ from objects.engine import reading
 from objects.engine.reading import Reading
 from objects.metadata.found import VersionView
 from objects.segments import Stream
-from objects.services import copy, other_cells
+from objects.services import buckets, copy
 from objects.services.batches import batch
 from objects.services.batches.batch_plan import Item
+from objects.services.containers import updates
 from objects.services.reports import usage
 from objects.store import Store
 from objects.values.client import ClientInfo
 from objects.values.envelope import SSE_C, EncryptionRequest
 from objstore_namespace import membership
 from objstore_namespace.membership import Membership
+from objstore_namespace.routing import router_of
 from objstore_namespace.transport import calls
 from objstore_namespace.transport.calls import operation
 from objstore_namespace.transport.pool import pool_of
@@ -101,6 +103,11 @@ async def run_item(
     return status, version_id
 
 
+async def delete_listed(store: Store, who: Requester, cell: str, bucket: str, key: str) -> None:
+    arguments: Json = {"who": _export(who), "bucket": bucket, "key": key}
+    await calls.acall(await _membership(store), cell, delete_path.__name__, **arguments)
+
+
 async def totals(store: Store, homes: Mapping[UUID, str]) -> dict[UUID, dict[str, int]]:
     here = await _membership(store)
 
@@ -152,6 +159,15 @@ async def run_batch_item(store: Store, _: Body, who: Json, item: Json, dry_run: 
 
 
 @operation
+async def delete_path(store: Store, _: Body, who: Json, bucket: str, key: str) -> None:
+    await _require_home(store, bucket)
+    if key:
+        await updates.delete_listed(store, _import(who), bucket, key)
+    else:
+        await buckets.delete(store, _import(who), bucket)
+
+
+@operation
 def bucket_totals(ids: list[str]) -> list[tuple[UUID, dict[str, int]]]:
     found = usage.of_buckets([UUID(bucket_id) for bucket_id in ids])
     return [(bucket_id, asdict(counted)) for bucket_id, counted in found.items()]
@@ -169,7 +185,10 @@ async def _authorize(store: Store, asked: Json, *, is_logged: bool) -> copy.Loca
 
 async def _require_home(store: Store, bucket: str) -> None:
     """Two cells that disagree about a home must not ask each other in turn."""
-    if await other_cells.homes_elsewhere(store, [bucket]):
+    # Through the router, so that a bucket between two homes is unavailable rather than missing.
+    here = await _membership(store)
+    to = await router_of(store).of_bucket(here, bucket)
+    if to is not None and to.cell != here.cell:
         raise CellUnavailable(f"The bucket {bucket} has just changed its home. Try again.")
 
 

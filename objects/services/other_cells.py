@@ -22,6 +22,7 @@ _ELSEWHERE = """
 SELECT name, cell FROM namespace_bucket
 WHERE name = ANY (%s) AND cell <> (SELECT cell FROM namespace)
 """
+_ACTIVE = "SELECT 1 FROM namespace_bucket WHERE name = %s AND state = 'active'"
 
 
 class RemoteObject(Protocol):
@@ -56,6 +57,11 @@ class OtherCells(Protocol):
     ) -> tuple[str, str | None]:
         """One item of a batch: its status, and the id of the version that it made."""
 
+    async def delete_listed(
+        self, store: Store, who: Requester, cell: str, bucket: str, key: str
+    ) -> None:
+        """One path of Swift's bulk delete: an object, or without a key the bucket."""
+
     async def totals(self, store: Store, homes: Mapping[UUID, str]) -> dict[UUID, dict[str, int]]:
         """The usage of buckets, without those whose cell is unreachable. The caller authorizes."""
 
@@ -64,6 +70,11 @@ async def homes_elsewhere(store: Store, names: Collection[str]) -> dict[str, str
     """The cells of those buckets that are not at home here."""
     storable = [name for name in names if "\0" not in name]
     return dict(await store.lanes.fetch(MISC, _ELSEWHERE, (storable,)))
+
+
+async def has_bucket(store: Store, name: str) -> bool:
+    """Whether the namespace has it. While it changes its home, no cell may find it."""
+    return bool(await store.lanes.fetch(MISC, _ACTIVE, (name,)))
 
 
 def connect() -> OtherCells:

@@ -5,10 +5,20 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 
-from core.errors import AccessDenied, EntityTooLarge, InvalidArgument, NoSuchKey, StoreError
+from buckets import directory
+from core import namespace
+from core.errors import (
+    AccessDenied,
+    EntityTooLarge,
+    InvalidArgument,
+    NoSuchBucket,
+    NoSuchKey,
+    StoreError,
+)
 from core.io import progress
 from core.io.streams import read_all
-from objects.services import buckets
+from objects.access.requester import Requester
+from objects.services import buckets, other_cells
 from objects.services.containers import containers, manifests, updates
 from objects.store import Store
 from objstore_swift import reports, whole_segments
@@ -62,6 +72,24 @@ def _split(path: str) -> tuple[str, str]:
     return container, key
 
 
+async def _delete_in_any_cell(store: Store, who: Requester, bucket: str, key: str) -> None:
+    """A bucket of another cell must not pass for one that is already gone."""
+    if namespace.shared is not None and (
+        homes := await other_cells.homes_elsewhere(store, [bucket])
+    ):
+        await other_cells.connect().delete_listed(store, who, homes[bucket], bucket, key)
+        return
+    try:
+        if key:
+            await updates.delete_listed(store, who, bucket, key)
+        else:
+            await buckets.delete(store, who, bucket)
+    except NoSuchBucket:
+        if await other_cells.has_bucket(store, bucket):
+            raise directory.unavailable(bucket) from None
+        raise
+
+
 class _Deletion:
     """Deletes paths of the request's account, each with its own outcome."""
 
@@ -97,10 +125,7 @@ class _Deletion:
                 self._buckets[container] = await containers.bucket_name(
                     store, who, tenant_id, container
                 )
-            if key:
-                await updates.delete_listed(store, who, self._buckets[container], key)
-            else:
-                await buckets.delete(store, who, self._buckets[container])
+            await _delete_in_any_cell(store, who, self._buckets[container], key)
         except StoreError as error:
             status = status_of(error, self._request)
         self._statuses[status] += 1

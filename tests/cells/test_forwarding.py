@@ -6,7 +6,7 @@ import json
 import os
 import re
 import socket
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import pytest
 import requests
@@ -221,6 +221,14 @@ def test_swift_serves_and_copies_containers_of_the_other_cell(east, west):
     assert (copied.content, copied.headers["X-Object-Meta-Color"]) == (b"data", "red")
     listed = swift.get(at_east, params={"format": "json", "prefix": name}).json()
     assert [(one["name"], one["bytes"]) for one in listed] == [(name, 4), (f"{name}_segments", 0)]
+    paths = [f"{name}/k", f"{name}/missing", f"{local}/c", f"{name}_segments"]
+    report = swift.post(
+        f"{at_east}?bulk-delete",
+        "\n".join(map(quote, paths)),
+        headers={"Accept": "application/json"},
+    ).json()
+    assert (report["Number Deleted"], report["Number Not Found"], report["Errors"]) == (3, 1, [])
+    assert [swift.head(f"{at_west}/{path}").status_code for path in paths] == [404] * 4
     assert swift.post(at_west, headers={"X-Account-Meta-Team": name}).status_code == 204
     assert [swift.head(url).headers["X-Account-Meta-Team"] for url in (at_east, at_west)] == [
         name

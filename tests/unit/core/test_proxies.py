@@ -44,6 +44,14 @@ async def test_client_and_scheme_are_resolved(peer, hops, proto, expected):
         assert (peers.address(request), request.scheme) == expected
 
 
+def test_a_request_from_another_cell_keeps_the_client_that_it_has_resolved():
+    request = RequestFactory().get("/", REMOTE_ADDR="10.0.0.1", HTTP_X_FORWARDED_FOR="192.0.2.1")
+    request.environ[peers.ENVELOPE] = object()
+    with override(proxy={"trusted": TRUSTED}):
+        peers.apply_trusted_proxies(request.environ)
+    assert request.environ["REMOTE_ADDR"] == "10.0.0.1"
+
+
 @pytest.mark.parametrize("value", ["proxy.example.org", "10.0.0.1/8", "*"])
 def test_invalid_networks_are_rejected(value):
     with pytest.raises(ConfigurationError, match="OBJSTORE_PROXY_TRUSTED"):

@@ -114,6 +114,21 @@ def test_an_upload_that_a_lifecycle_rule_covers_is_left_to_that_rule():
     assert open_uploads() == ["kept/a"]
 
 
+def test_a_copy_in_another_cell_leaves_its_uploads_to_the_home():
+    BucketDocument.objects.create(bucket_id=BUCKET, kind="cell_role", body="standby")
+    begin("old", "2 days")
+    staged = begin("staged", "2 days")
+    ask(
+        "UPDATE upload SET headers = %s WHERE id = %s RETURNING id",
+        '{"x-objstore-staged": ""}',
+        staged,
+    )
+
+    two_rounds()
+
+    assert open_uploads() == ["old"]
+
+
 def test_a_jump_of_the_clock_alone_aborts_nothing():
     begin("old", "2 days")
 
