@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
 from time import monotonic
@@ -31,6 +31,11 @@ from objstore_namespace.membership import Membership
 sees_copies: ContextVar[bool] = ContextVar("sees_copies", default=False)
 
 _ENTRY = "SELECT cell, standby FROM namespace_bucket WHERE name = %s"
+# As S3's subresources, REST's resources and the dashboard's pages call them.
+_DORMANT = frozenset(
+    {"lifecycle", "notification", "notifications", "replication", "logging", "inventory",
+     "intelligent-tiering", "tiering", "cdn"}
+)  # fmt: skip
 _MAX_NAMES = 100_000
 # A request that was routed here reaches its look-up within this time.
 _RECENT_S = 5.0
@@ -42,6 +47,10 @@ class Destination(NamedTuple):
     standby: str = ""
     # The request is for the directory, and its response waits for the other cells.
     changes_identities: bool = False
+
+    def for_resource(self, names: Iterable[str]) -> Destination:
+        """A standby must not answer that settings are missing which are only dormant there."""
+        return self if _DORMANT.isdisjoint(names) else self._replace(standby="")
 
 
 class Router:

@@ -47,7 +47,7 @@ def destination(
     if not isinstance(name, str):
         return own
     if (found := of_bucket(here, name)) is not None:
-        return found
+        return found.for_resource(pattern.split("/"))
     if pattern == "buckets/<str:bucket>" and method == "PUT":
         region = given.get("region") if isinstance(given := body(), dict) else None
         return blocking.call(_of_new_bucket, here, region if isinstance(region, str) else None)

@@ -70,7 +70,8 @@ class S3Routing:
         if bucket is None:
             return await _of_query(here, scope, receive)
         if (found := await router.of_bucket(here, bucket)) is not None:
-            return found, receive
+            query = scope["query_string"].decode("latin-1").split("&") if key is None else ()
+            return found.for_resource(part.partition("=")[0] for part in query), receive
         if scope["method"] != "PUT" or key is not None or not _names_no_subresource(scope):
             return own, receive
         body, receive = await peek_body(scope, receive, _MAX_CREATE_BYTES)

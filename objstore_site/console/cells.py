@@ -240,7 +240,8 @@ def _destination(here: Membership, request: HttpRequest) -> Destination:
     if is_change and request.path_info.startswith(_IDENTITY_PAGES):
         return Destination(here.directory, changes_identities=True)
     if "bucket" in match.kwargs:
-        return cells.of_bucket(here, match.kwargs["bucket"]) or own
+        found = cells.of_bucket(here, match.kwargs["bucket"]) or own
+        return found.for_resource(match.route.split("/"))
     return own
 
 

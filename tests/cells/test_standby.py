@@ -71,6 +71,9 @@ def test_failing_over_and_back_merges_both_histories(east, west):
         )
         assert error_code(east.s3.get_object, Bucket=bucket, Key="secret") == "AccessDenied"
         assert error_code(east.s3.put_object, Bucket=bucket, Key="k") == "CellUnavailable"
+        rules = east.s3.get_bucket_lifecycle_configuration
+        assert error_code(rules, Bucket=bucket) == "CellUnavailable"
+        east.rest("GET", f"buckets/{bucket}/lifecycle", 503)
 
         outcome = east.store.manage_json("namespace", "failover", "west")
         assert outcome["buckets"] >= 1 <= outcome["without_standby"]
