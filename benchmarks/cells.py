@@ -12,13 +12,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from benchmarks import processes
-from benchmarks.client import Access, Connection, Signer, once
+from benchmarks.client import Access, Connection, Expected, Signer, once
 from benchmarks.own_store import own_store, wait_until_idle
 from tests.support.local_store import LocalStore
 
 BUCKET = "measured"
 SMALL, LARGE = 4 << 10, 16 << 20
 OBJECTS = {SMALL: 64, LARGE: 8}
+LARGE_BODY = os.urandom(LARGE)
 ROLES = ("gateway", "node", "postgres", "cell")
 
 
@@ -35,7 +36,7 @@ async def prepare(access: Access) -> None:
     await once(Signer(access), "PUT", f"/{BUCKET}")
     for size, count in OBJECTS.items():
         for number in range(count):
-            await once(Signer(access), "PUT", f"/{BUCKET}/{size}-{number}", body=os.urandom(size))
+            await once(Signer(access), "PUT", f"/{BUCKET}/{size}-{number}", body=LARGE_BODY[:size])
 
 
 async def load(access: Access, method: str, size: int, connections: int, requests: int) -> float:
@@ -50,8 +51,10 @@ async def load(access: Access, method: str, size: int, connections: int, request
     async def client(first: int) -> None:
         connection = Connection(signer.host, signer.port)
         for number in range(first, requests, connections):
-            if (status := (await connection.ask(heads[number % len(heads)], body)).status) != 200:
-                raise SystemExit(f"A {method} failed with {status}.")
+            expected = Expected([LARGE_BODY]) if size == LARGE else None
+            answer = await connection.ask(heads[number % len(heads)], body, expected=expected)
+            if answer.status != 200:
+                raise SystemExit(f"A {method} failed with {answer.status}.")
         connection.close()
 
     began = time.perf_counter()

@@ -30,7 +30,10 @@ SELECT 'bucket-' || md5(n::text), gen_random_uuid(), md5((n %% 10000)::text)::uu
        'cell-' || n %% %(cells)s, 'cell-' || (n + 1) %% %(cells)s, '', 0, 'active'
 FROM generate_series(1, %(buckets)s) n
 """
-_ADD_CELL = "INSERT INTO namespace_cell VALUES (%s, 'far-1', %s, true, '')"
+_ADD_CELL = """
+INSERT INTO namespace_cell (name, region, addresses, accepts_buckets, default_standby)
+VALUES (%s, 'far-1', %s, true, '')
+"""
 _REPORT = {"fill": 0.5, "versions": 10**9, "bytes": 10**15, "standby_lag_s": 1, "incarnation": ""}
 
 
@@ -94,52 +97,54 @@ def fill(directory: LocalStore, cells: int, buckets: int) -> None:
     print(f"{buckets:,} names take {size[0][0] >> 20} MiB in each cell's database", flush=True)
 
 
-def copy_everything(cell: LocalStore) -> None:
+def show_copy_rate(cell: LocalStore) -> None:
+    """How fast a cell that joins copies the names."""
     with psycopg.connect(cell.database_url, autocommit=True) as connection:
-        connection.execute("SET session_replication_role = replica")
-        # An origin that the directory does not know makes the cell compare its whole copy.
-        while connection.execute("UPDATE namespace_state SET origin = 'lost'"):
-            time.sleep(3)
-            if connection.execute("SELECT FROM namespace_state WHERE origin = ''").fetchall():
-                break
-        while connection.execute("SELECT FROM namespace_state WHERE origin = ''").fetchall():
-            time.sleep(0.5)
+
+        def count() -> int:
+            return connection.execute("SELECT count(*) FROM namespace_bucket").fetchall()[0][0]
+
+        before = count()
+        while count() == before:
+            # An origin that the directory does not know makes the cell compare its whole copy.
+            connection.execute("UPDATE namespace_state SET origin = 'lost'")
+            time.sleep(2)
+        before, began = count(), time.perf_counter()
+        time.sleep(20)
+        print(f"A cell copies {(count() - before) / (time.perf_counter() - began):.0f} names/s")
 
 
-async def add_cells(directory: LocalStore, here: Any, count: int) -> list[Any]:
+async def add_cells(directory: LocalStore, here: Any, cells: list[SimulatedCell]) -> list[Any]:
     """Their servers and tasks, which run for as long as they are referenced."""
     context = import_module("objstore_namespace.transport.trust").server_context(here)
     running: list[Any] = []
     with psycopg.connect(directory.database_url, autocommit=True) as connection:
-        for number in range(count):
-            cell = SimulatedCell(f"cell-{number}", here)
+        for cell in cells:
             server = await asyncio.start_server(cell.serve, "127.0.0.1", 0, ssl=context)
             address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
             connection.execute(_ADD_CELL, (cell.name, orjson.dumps([address]).decode()))
             running += [server, asyncio.create_task(cell.report_every_second())]
-            await asyncio.sleep(1 / count)
+            await asyncio.sleep(1 / len(cells))
     return running
 
 
-async def measure(east: LocalStore, west: LocalStore, here: Any, cells: int) -> None:
-    await show_time(
-        "A cell copies all names", lambda _: asyncio.to_thread(copy_everything, west), 1
-    )
-    running = await add_cells(east, here, cells)
-    await asyncio.sleep(20)
+async def measure(east: LocalStore, here: Any, cells: int) -> None:
+    simulated = [SimulatedCell(f"cell-{number}", here) for number in range(cells)]
+    running = await add_cells(east, here, simulated)
+    await asyncio.sleep(5)
     before = processes.cpu_by_role(east.home)
     await asyncio.sleep(20)
     used = processes.cpu_by_role(east.home) - before
     print(f"Serving the reports takes {(used['cell'] + used['postgres']) / 20:.2f} of a core")
 
-    signer, (url, session) = Signer(west.access), west.console()
+    signer, (url, session) = Signer(east.access), east.console()
     keys: list[str] = []
 
     async def rest(method: str, path: str, **options: Any) -> Any:
         answer = await asyncio.to_thread(session.request, method, f"{url}/api/v1/{path}", **options)
         answer.raise_for_status()
         if behind := answer.headers.get("X-Objstore-Cells-Behind"):
-            print(f"Behind after {method} {path}: {behind}")
+            print(f"{len(behind.split())} cells were behind after {method} {path}")
         return answer.json() if answer.content else None
 
     async def create_key(_: int) -> None:
@@ -151,9 +156,12 @@ async def measure(east: LocalStore, west: LocalStore, here: Any, cells: int) -> 
     await show_time("ListBuckets", lambda _: once(signer, "GET", "/"), 50)
     await show_time("An unknown name", lambda n: once(signer, "GET", f"/no-{n}", ok=(404,)), 50)
     await show_time("The status", lambda _: rest("GET", "namespace"), 5)
-    await show_time(
-        "A cell's failover", lambda _: rest("POST", "namespace/cells/cell-0/failover"), 1
-    )
+
+    async def fail_over(_: int) -> None:
+        await rest("POST", "namespace/cells/cell-0/failover")
+        await asyncio.gather(*(cell.pull(None) for cell in simulated))
+
+    await show_time("Until all simulated cells know of a cell's failover", fail_over, 1)
     for one in running[1::2]:
         one.cancel()
 
@@ -169,7 +177,8 @@ def main() -> None:
         django.setup()
         here = import_module("objstore_namespace.membership").require()
         fill(east, options.cells - 2, options.buckets)
-        asyncio.run(measure(east, west, here, options.cells - 2))
+        asyncio.run(measure(east, here, options.cells - 2))
+        show_copy_rate(west)
 
 
 if __name__ == "__main__":

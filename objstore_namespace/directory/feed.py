@@ -20,8 +20,9 @@ from objstore_namespace.directory import tables, terms
 from objstore_namespace.models import CellStatus, LogEntry, SyncState
 from objstore_namespace.transport.calls import operation
 
-# A cell that is further behind, or longer, compares its whole copy instead.
-MAX_CHANGES = 20_000
+# A cell that is further behind, or longer, compares its whole copy instead. The failover of a
+# cell changes the entries of all its buckets at once, and should stay below this.
+MAX_CHANGES = 100_000
 KEEP_LOG = timedelta(days=1)
 NAMES_PER_PAGE = 5000
 
