@@ -120,12 +120,18 @@ def fail_back(cell: str, actor: str) -> list[dict[str, str]]:
 
 
 def rename_conflict(name: str, new_name: str, actor: str) -> None:
-    """Give a bucket whose name another cell holds a name of its own."""
+    """Open a closed bucket under a name of its own.
+
+    Another cell holds its name, or its new home was deleted before it could be merged.
+    """
     check_bucket_name(new_name)
     if (found := Bucket.objects.filter(name=name).first()) is None:
         raise NoSuchBucket(f"This cell has no bucket {name}.")
     with transaction.atomic(), roles.locked(found.id) as (bucket, role):
-        if role != directory.CONFLICT:
+        is_deleted = not NamespaceEntry.objects.filter(id=bucket.id).exists()
+        if role == directory.DIVERGED and is_deleted:
+            Mirror.objects.filter(bucket_id=bucket.id, purpose=Purpose.MERGE).delete()
+        elif role != directory.CONFLICT:
             raise InvalidBucketState(f"The name {name} is not in conflict.")
         if Bucket.objects.filter(name=new_name).exists():
             raise BucketAlreadyExists(bucket_name=new_name)

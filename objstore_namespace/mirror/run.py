@@ -83,7 +83,10 @@ def _merge(here: Membership, mirror: Mirror) -> Iterator[None]:
         raise OperationAborted("An open transaction is holding up the change feed.")
     entry = NamespaceEntry.objects.filter(id=mirror.bucket_id).first()
     if entry is None:
-        raise InvalidBucketState("The bucket was deleted before this copy could be merged.")
+        raise InvalidBucketState(
+            "The bucket was deleted before this copy could be merged. Open the copy under another"
+            " name with `objstore namespace resolve`."
+        )
     sender = Sender(here, mirror, entry.cell, merges=True)
     yield from _send_all(sender)
     with roles.locked(mirror.bucket_id) as (bucket, role):

@@ -122,7 +122,10 @@ def run(home: Path, port: int, stopping: threading.Event, *, is_joined: bool) ->
         if is_joined:
             east.join(east)
             west.join(east)
-            outcome = f"The cells form one namespace, with the keys in {east.home}/credentials.json"
+            outcome = (
+                "The cells form one namespace. Both accept only the key of east, which is in"
+                f" {east.home}/credentials.json"
+            )
         else:
             east.replicate_to(west)
             west.replicate_to(east)

@@ -162,6 +162,19 @@ def test_the_directory_cell_is_lost_under_writes_and_comes_back(east, west):
     wait_until_connected(east, west)
 
 
+def test_writes_that_outlive_their_deleted_bucket_can_be_recovered(east, west):
+    bucket = west.bucket(versioned=True)
+    add_standby(bucket, west, east)
+    west.store.manage("jobs", "pause", "--family", "mirror")
+    west.s3.put_object(Bucket=bucket, Key="k", Body=b"unmerged")
+    east.rest("POST", "namespace/cells/west/failover")
+    east.patient.delete_bucket(Bucket=bucket)
+    west.store.manage("jobs", "resume", "--family", "mirror")
+    west.wait(lambda: "namespace resolve" in str(west.get("namespace")["problems"]), "the report")
+    west.store.manage("namespace", "resolve", bucket, "--rename", f"{bucket}-2")
+    assert east.patient.get_object(Bucket=f"{bucket}-2", Key="k")["Body"].read() == b"unmerged"
+
+
 def test_both_cells_are_rebuilt_after_a_bucket_has_moved_there_and_back(east, west):
     moved, backed = east.bucket(), west.bucket(versioned=True)
     east.s3.put_object(Bucket=moved, Key="k", Body=b"null")
