@@ -20,7 +20,6 @@ BUCKET = "measured"
 SMALL, LARGE = 4 << 10, 16 << 20
 OBJECTS = {SMALL: 64, LARGE: 8}
 LARGE_BODY = os.urandom(LARGE)
-ROLES = ("gateway", "node", "postgres", "cell")
 
 
 @contextmanager
@@ -89,19 +88,22 @@ def measure_forwarding(home: LocalStore, other: LocalStore, rounds: int) -> None
 
 
 def measure_membership(alone: LocalStore, cell: LocalStore, rounds: int) -> None:
-    def cpu_s(store: LocalStore) -> float:
-        used = processes.cpu_by_role(store.home)
-        return sum(used[role] for role in ROLES)
-
-    for method, requests in (("GET", 4000), ("PUT", 1500)):
+    """Only the gateway does more for each request. The upkeep is the same at any load."""
+    idle = []
+    for store in (alone, cell):
+        before = processes.cpu_by_role(store.home)
+        time.sleep(5)
+        idle.append((processes.cpu_by_role(store.home) - before).total() / 5)
+    print(f"An idle store takes {idle[0]:.2f} of a core, and an idle cell {idle[1]:.2f}")
+    for method, requests in (("GET", 1000), ("PUT", 300)):
         costs: dict[LocalStore, list[float]] = {alone: [], cell: []}
         for number in range(rounds):
             for store in (alone, cell)[:: 1 if number % 2 else -1]:
-                before = cpu_s(store)
+                before = processes.cpu_by_role(store.home)
                 asyncio.run(load(store.access, method, SMALL, 32, requests))
-                costs[store].append(cpu_s(store) - before)
+                costs[store].append((processes.cpu_by_role(store.home) - before)["gateway"])
         ratios = [b / a for a, b in zip(*costs.values(), strict=True)]
-        show(f"CPU of a local 4 KiB {method} in a cell, against a store alone", ratios)
+        show(f"Gateway CPU of a local 4 KiB {method} in a cell, against a store alone", ratios)
 
 
 async def longest_refusal_s(access: Access, is_over: "asyncio.Future[None]") -> float:
@@ -141,14 +143,18 @@ async def measure_moves(east: LocalStore, west: LocalStore, rounds: int) -> None
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=6)
-    rounds = parser.parse_args().rounds
+    parser.add_argument("--local-only", action="store_true", help="Skip forwarding and moves.")
+    options = parser.parse_args()
+    rounds = options.rounds
     with joined_pair() as (east, west):
         asyncio.run(prepare(east.access))
         with own_store() as alone:
             asyncio.run(prepare(alone.access))
             for store in (east, alone):
                 wait_until_idle(store.home)
-            measure_membership(alone, east, 4 * rounds)
+            measure_membership(alone, east, 10 * rounds)
+        if options.local_only:
+            return
         wait_until_idle(east.home)
         measure_forwarding(east, west, rounds)
         asyncio.run(measure_moves(east, west, rounds))

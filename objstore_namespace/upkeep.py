@@ -51,6 +51,8 @@ def follow_directory(here: Membership) -> None:
 
 def drive_mirrors(here: Membership) -> None:
     """Record the changes of mirrored buckets, and queue a job for each mirror that has work."""
+    if not Mirror.objects.exists():
+        return
     tracking.record_changes()
     reconcile.lift_expired_fences()
     due = PendingItem.objects.filter(Q(retry_at=None) | Q(retry_at__lte=clock.now()))
@@ -66,6 +68,8 @@ def drive_mirrors(here: Membership) -> None:
 def repair(here: Membership) -> None:
     """Finish what crashes and outages have left undone."""
     tables.install()
+    tracking.record_changes()  # without mirrors, this releases the change feed
+    reconcile.lift_expired_fences()
     reconcile.follow_homes(here)
     reconcile.resume_settings()
     _recheck_standbys(here)
