@@ -11,6 +11,7 @@ import os
 import statistics
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from importlib import import_module
 from typing import Any
 
@@ -21,7 +22,8 @@ import psycopg
 from benchmarks import processes
 from benchmarks.cells import joined_pair
 from benchmarks.client import Signer, once
-from tests.support.local_store import LocalStore
+from core.errors import CellUnavailable
+from tests.support.local_store import LocalStore, wait_for
 
 _FILL = """
 INSERT INTO namespace_bucket
@@ -44,7 +46,8 @@ class SimulatedCell:
 
     async def report_every_second(self) -> None:
         while True:
-            await self.pull(_REPORT)
+            with suppress(CellUnavailable):
+                await self.pull(_REPORT)
             await asyncio.sleep(1)
 
     async def pull(self, report: dict[str, Any] | None) -> None:
@@ -69,7 +72,8 @@ class SimulatedCell:
                     continue
                 await reader.readexactly(int(head.split(b"content-length: ")[1].split()[0]))
                 if b"catch_up" in head:
-                    await self.pull(None)
+                    with suppress(CellUnavailable):
+                        await self.pull(None)
                 body = orjson.dumps(self.state)
                 writer.write(b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%b" % (len(body), body))
         except (asyncio.IncompleteReadError, OSError, asyncio.CancelledError):
@@ -158,8 +162,11 @@ async def measure(east: LocalStore, here: Any, cells: int) -> None:
     await show_time("The status", lambda _: rest("GET", "namespace"), 5)
 
     async def fail_over(_: int) -> None:
+        before = max(cell.state["position"] for cell in simulated)
         await rest("POST", "namespace/cells/cell-0/failover")
-        await asyncio.gather(*(cell.pull(None) for cell in simulated))
+        await asyncio.to_thread(
+            wait_for, lambda: all(cell.state["position"] > before for cell in simulated), "them"
+        )
 
     await show_time("Until all simulated cells know of a cell's failover", fail_over, 1)
     for one in running[1::2]:

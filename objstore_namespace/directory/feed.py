@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import threading
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
+from functools import lru_cache
 from typing import Any
 
 from django.db import transaction
@@ -25,6 +27,8 @@ from objstore_namespace.transport.calls import operation
 MAX_CHANGES = 100_000
 KEEP_LOG = timedelta(days=1)
 NAMES_PER_PAGE = 5000
+
+_reading = threading.Lock()
 
 
 @operation
@@ -48,8 +52,11 @@ def pull_changes(
             "position": state.position,
         }
         oldest = max(state.pruned, state.position - MAX_CHANGES)
+        if (origin, position) == (answer["origin"], state.position):
+            return answer | {"rows": {}, "gone": {}}
         if origin == answer["origin"] and oldest <= position <= state.position:
-            return answer | _changes_after(position)
+            with _reading:
+                return answer | _changes(origin, position, state.position)
         return answer | {"identities": _identities()}
 
 
@@ -92,9 +99,11 @@ def _identities() -> dict[str, list[tables.Row]]:
     return {table.name: tables.read(table) for table in tables.IDENTITIES}
 
 
-def _changes_after(position: int) -> dict[str, Any]:
+@lru_cache(maxsize=4)
+def _changes(origin: str, after: int, last: int) -> dict[str, Any]:
+    """All cells ask for the same ones at once, so they are read only once."""
     changed: defaultdict[str, set[str]] = defaultdict(set)
-    entries = LogEntry.objects.filter(position__gt=position)
+    entries = LogEntry.objects.filter(position__gt=after, position__lte=last)
     for table_name, key in entries.values_list("table_name", "row_key"):
         changed[table_name].add(key)
     rows, gone = {}, {}
