@@ -129,7 +129,7 @@ def test_response_headers_are_spelled_as_in_s3(s3, bucket):
 
     assert names == {
         "Accept-Ranges", "Cache-Control", "Connection", "Content-Length", "Content-Type", "Date",
-        "ETag", "Last-Modified", "Server",
+        "ETag", "Last-Modified", "Server", "cdn-cache-control", "surrogate-control",
     }  # fmt: skip
 
 
