@@ -4,7 +4,17 @@ from django.contrib import admin
 
 from buckets.models import NamespaceEntry
 from objstore_django.admin_base import ReadOnlyAdmin
-from objstore_namespace.models import Cell, Mirror
+from objstore_namespace.models import (
+    Cell,
+    CellStatus,
+    Holding,
+    JoinToken,
+    LogEntry,
+    Mirror,
+    Namespace,
+    PendingItem,
+    SyncState,
+)
 
 
 @admin.register(Cell)
@@ -25,3 +35,42 @@ class MirrorAdmin(ReadOnlyAdmin):
     list_display = ("bucket_name", "cell", "purpose", "state", "sent", "last_error")
     search_fields = ("bucket_name",)
     ordering = ("bucket_name", "cell")
+
+
+@admin.register(Namespace)
+class NamespaceAdmin(ReadOnlyAdmin):
+    fields = list_display = ("id", "cell", "directory", "term")
+
+
+@admin.register(SyncState)
+class SyncStateAdmin(ReadOnlyAdmin):
+    list_display = ("origin", "position", "pruned", "synced")
+
+
+@admin.register(LogEntry)
+class LogEntryAdmin(ReadOnlyAdmin):
+    list_display = ("position", "table_name", "row_key", "at")
+    ordering = ("-position",)
+
+
+@admin.register(JoinToken)
+class JoinTokenAdmin(ReadOnlyAdmin):
+    fields = list_display = ("expires_at", "cell")
+    ordering = ("-expires_at",)
+
+
+@admin.register(CellStatus)
+class CellStatusAdmin(ReadOnlyAdmin):
+    list_display = ("name", "seen", "report")
+    ordering = ("name",)
+
+
+@admin.register(Holding)
+class HoldingAdmin(ReadOnlyAdmin):
+    list_display = ("bucket_id", "epoch", "home")
+
+
+@admin.register(PendingItem)
+class PendingItemAdmin(ReadOnlyAdmin):
+    list_display = ("mirror", "kind", "key", "size", "since", "last_error")
+    ordering = ("id",)
