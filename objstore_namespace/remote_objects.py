@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import asdict, fields
 from datetime import datetime
+from importlib import import_module
 from typing import Any
 from uuid import UUID
 
@@ -29,7 +30,6 @@ from objects.segments import Stream
 from objects.services import buckets, copy
 from objects.services.batches import batch
 from objects.services.batches.batch_plan import Item
-from objects.services.containers import updates
 from objects.services.reports import usage
 from objects.store import Store
 from objects.values.client import ClientInfo
@@ -162,6 +162,8 @@ async def run_batch_item(store: Store, _: Body, who: Json, item: Json, dry_run: 
 async def delete_path(store: Store, _: Body, who: Json, bucket: str, key: str) -> None:
     await _require_home(store, bucket)
     if key:
+        # By name: a store without Swift does not load its services.
+        updates = import_module("objects.services.containers.updates")
         await updates.delete_listed(store, _import(who), bucket, key)
     else:
         await buckets.delete(store, _import(who), bucket)

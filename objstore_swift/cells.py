@@ -7,6 +7,7 @@ from typing import Any
 from core.errors import StoreError
 from core.io.incoming import Receive
 from objects.services.containers import accounts, containers
+from objects.values.segment_containers import partners_of
 from objstore_namespace.membership import Membership
 from objstore_namespace.routing import Destination, Router
 from objstore_namespace.transport.forwarding import Scope, Send
@@ -48,7 +49,7 @@ class SwiftRouting:
         if scope["method"] != "PUT" or key:
             return Destination(here.cell), receive
         # A manifest reads its segments in its own cell.
-        for partner in containers.partners_of(container):
+        for partner in partners_of(container):
             name = await containers.find_bucket(store, tenant, partner)
             if name is not None and (found := await router.of_bucket(here, name)) is not None:
                 return Destination(found.cell), receive

@@ -8,8 +8,8 @@ from django.db.models import Q
 
 from buckets.configuration.access_logging import BucketLogging
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
-from objects.services.containers.containers import partners_of
 from objects.values import swift_headers
+from objects.values.segment_containers import partners_of
 from objstore_django import statements
 from objstore_inventory.models import InventoryReport
 from replication.models import Link

@@ -37,12 +37,11 @@ from objects.metadata.found import Found, Question
 from objects.services import other_cells
 from objects.services.reports import usage
 from objects.store import Store
+from objects.values.segment_containers import SEGMENTS_SUFFIXES
 from tenants import audit
 
 _ATTEMPTS = 3
 _CORS_PREFIX = "access-control-"
-# What clients append to a container's name for its segments. Both have the same length.
-_SEGMENTS_SUFFIXES = ("_segments", "+segments")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -72,13 +71,6 @@ class Container:
 async def find_bucket(store: Store, tenant: UUID, container: str) -> str | None:
     """For routing a request. Its result must not be shown before the request is authorized."""
     return await queries.bucket_name(store, tenant, container)
-
-
-def partners_of(container: str) -> list[str]:
-    """The containers that clients would use with this one for large objects."""
-    if container.endswith(_SEGMENTS_SUFFIXES):
-        return [container[: -len(_SEGMENTS_SUFFIXES[0])]]
-    return [container + suffix for suffix in _SEGMENTS_SUFFIXES]
 
 
 async def bucket_name(store: Store, who: Requester, tenant: UUID | None, container: str) -> str:
@@ -182,9 +174,9 @@ async def _describe(store: Store, who: Requester, found: Found) -> Container:
 
 async def _parent(store: Store, who: Requester, tenant: UUID, container: str) -> BucketView | None:
     """The container whose segments this one is named for, if there is one."""
-    if not container.endswith(_SEGMENTS_SUFFIXES):
+    if not container.endswith(SEGMENTS_SUFFIXES):
         return None
-    name = await queries.bucket_name(store, tenant, container[: -len(_SEGMENTS_SUFFIXES[0])])
+    name = await queries.bucket_name(store, tenant, container[: -len(SEGMENTS_SUFFIXES[0])])
     if name is None:
         return None
     found = await authorization.find(store, who, name)
