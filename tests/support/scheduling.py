@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 from xdist.scheduler import LoadFileScheduling
 
 # The tests of each of these packages share one live store, so they run together on one worker.
-SHARING_A_STORE = ("tests/s3", "tests/browser", "tests/clients", "tests/cells")
+SHARING_A_STORE = ("tests/s3", "tests/browser", "tests/clients", "tests/cells", "tests/minio")
 # The longest go first, so that the last minutes of a run keep every worker busy.
 FIRST = (*SHARING_A_STORE, "tests/model", "tests/cluster")
 

@@ -1,0 +1,1 @@
+"""What programs written for MinIO need, tried with mc and minio-py."""
