@@ -75,6 +75,8 @@ class S3:
     url: str = setting("", "Public URL of the S3 API, such as `https://s3.example.org`. Defaults to the listening address.", kind=text.origin)
     workers: int = setting("auto", "Gateway worker processes; `auto` is one per two cores, which leaves the others to PostgreSQL, nodes and the kernel.", kind=text.count_or_half_the_cores)
     region: str = setting("us-east-1", "Region name clients sign for.")
+    any_region: bool = setting("false", "Accept any region in signatures and in CreateBucket, as a MinIO without a region does.")
+    minio_routes: bool = setting("true", "Serve MinIO's health checks and admin API under `/minio/`. Turn it off to give those paths back to a bucket named `minio`.")
     domains: tuple[str, ...] = setting("localhost,s3.localhost", "Domains for virtual-hosted addressing (`bucket.DOMAIN`).")
     inflight: int = setting("1024", "Maximum concurrent requests per worker; further requests get 503 SlowDown.", kind=text.positive)
     retry_after_s: int = setting("1", "Seconds in the `Retry-After` header of a 503.", kind=text.positive)

@@ -45,6 +45,8 @@ from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
 from s3.handlers import absent, cors
 from s3.matching import is_ignored, match
+from s3.minio import routes as minio_routes
+from s3.minio.admin import api as minio_admin
 from s3.query import api as query_api
 from s3.render import Envelope, Identity, error_reply, finished, unexpected
 from s3.request import headers as request_headers
@@ -93,6 +95,7 @@ class Gateway:
         self._hosts = target.Hosts(settings.s3.domains)
         self._websites = website.WebsiteHosts(settings.websites)
         self._gate = Gate(settings.s3)
+        self._has_minio_routes = settings.s3.minio_routes
         self._framing = Framing(
             settings.limits, Watch(settings.s3.idle_timeout_s), settings.home / "tmp"
         )
@@ -231,6 +234,9 @@ class Gateway:
             call.operation, call.bucket = website.OPERATION, site
             return
         call.query = target.parse_query(call.raw_query, is_ignored)
+        if self._is_minio_path(call.raw_path, host) and minio_routes.is_admin(call.raw_path):
+            call.operation = minio_admin.OPERATION
+            return
         if call.query:
             hoisted.restore(call)
         level: Level
@@ -243,6 +249,10 @@ class Gateway:
             call.operation = query_api.OPERATION
         else:
             call.operation = self._find(call.method, level, call.query, call.headers)
+
+    def _is_minio_path(self, raw_path: bytes, host: str) -> bool:
+        is_under_prefix = raw_path.startswith(minio_routes.PREFIX)
+        return is_under_prefix and self._has_minio_routes and self._hosts.bucket(host) is None
 
     def _admitted(self, call: Call, client_s: float, error: StoreError | None) -> None:
         """Count a request that no limit refused. The time of a small one shows the store's load."""
@@ -257,6 +267,8 @@ class Gateway:
             return website.error_reply(call, error)
         if call.operation.handler is query_api.serve:
             return query_api.error_reply(call, error)
+        if call.operation.handler is minio_admin.serve:
+            return minio_admin.error_reply(call, error)
         return error_reply(
             error,
             resource=call.resource,

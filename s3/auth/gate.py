@@ -76,6 +76,7 @@ class Gate:
 
     def __init__(self, settings: S3) -> None:
         self._region = settings.region
+        self._accepts_any_region = settings.any_region
         self._max_skew_s = settings.max_skew_s
         self._accepts_v2 = settings.signature_v2
         self._hosts = Hosts(settings.domains)
@@ -225,7 +226,8 @@ class Gate:
         return claim, payload_hash
 
     def _check_scope(self, claim: sigv4_claim.Claim, error: type[StoreError]) -> None:
-        if claim.region != self._region and claim.region and not has_region(claim.region):
+        is_other = claim.region != self._region and not self._accepts_any_region
+        if is_other and claim.region and not has_region(claim.region):
             raise error(
                 f"The authorization is malformed; the region '{claim.region}' is wrong; "
                 f"expecting '{self._region}'",

@@ -54,6 +54,8 @@ UpdateBucketMetadataAnnotationTableConfiguration UpdateBucketMetadataInventoryTa
 UpdateBucketMetadataJournalTableConfiguration UpdateJobPriority UpdateJobStatus
 UpdateObjectEncryption UpdateStorageLensGroup
 """
+# Actions that only MinIO has.
+_MINIO_ACTIONS = "ForceDeleteBucket ListenBucketNotification ListenNotification"
 # Includes keys of AWS that never have a value here, so that policies written for AWS can be saved.
 _GLOBAL_KEYS = """
 AssumedRoot CalledVia CalledViaAWSMCP CalledViaFirst CalledViaLast ChatbotSourceArn CurrentTime
@@ -93,7 +95,7 @@ TaskPolicyArn TransitiveTagKeys
 # The claims of an OIDC token that are condition keys, as in `login.example.org:sub`.
 CLAIMS = ("amr", "aud", "azp", "email", "groups", "preferred_username", "sub")
 
-ACTIONS = frozenset(f"s3:{name}" for name in _ACTIONS.split())
+ACTIONS = frozenset(f"s3:{name}" for name in (*_ACTIONS.split(), *_MINIO_ACTIONS.split()))
 _SERVICES = {"aws": _GLOBAL_KEYS, "s3": _S3_KEYS, "iam": _IAM_KEYS, "sts": _STS_KEYS}
 _KEYS = frozenset(
     f"{service}:{name.lower()}" for service, names in _SERVICES.items() for name in names.split()

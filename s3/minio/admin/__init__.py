@@ -1,0 +1,1 @@
+"""MinIO's admin API, mapped onto IAM and the bucket services."""
