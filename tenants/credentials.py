@@ -25,6 +25,8 @@ from tenants.values import Issued, KeyView
 _ID_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 _SECRET_ALPHABET = string.ascii_letters + string.digits
 _ID = re.compile(r"[A-Za-z0-9._+=@-]{3,128}")
+# The ids of temporary credentials, and the names that logs give to requests without a key.
+_RESERVED_ID = re.compile(r"ASIA[A-Z2-7]{16}|anonymous|system")
 ROTATE = "key.rotate"
 _MIN_SECRET, _MAX_SECRET = 8, 128
 
@@ -36,19 +38,26 @@ def add_key(
     secret: str | None = None,
     expires_at: datetime | None = None,
 ) -> Issued:
-    """Give `user` a new key, inside the caller's transaction."""
+    """Give `user` a new key, inside the caller's transaction. A missing id or secret is generated.
+
+    Ids are unique in the whole store. `EntityAlreadyExists` does not say whose a taken one is.
+    """
     key_id = key_id or "OS" + _random(_ID_ALPHABET, 18)
     secret = secret or _random(_SECRET_ALPHABET, 40)
     if not _ID.fullmatch(key_id):
         raise ValidationError(
             "An access key id must be 3 to 128 letters, digits or . _ + = @ - characters."
         )
+    if _RESERVED_ID.fullmatch(key_id):
+        raise ValidationError(f"The access key id {key_id} is reserved. Choose another.")
     sealed = _sealed(secret, key_id)
     try:
         with transaction.atomic():
             AccessKey.objects.create(id=key_id, user=user, secret=sealed, expires_at=expires_at)
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already an access key {key_id}.") from None
+    # A session issued while an earlier key of this id was being deleted must not come back.
+    IamSession.objects.filter(source_key_id=key_id).delete()
     return Issued(
         access_key=key_id,
         secret_key=secret,
@@ -58,10 +67,17 @@ def add_key(
     )
 
 
-def issue_key(user: AccountUser, actor: str = "", *, expires_at: datetime | None = None) -> Issued:
-    """Give `user` one more key."""
+def issue_key(
+    user: AccountUser,
+    actor: str = "",
+    *,
+    expires_at: datetime | None = None,
+    key_id: str | None = None,
+    secret: str | None = None,
+) -> Issued:
+    """Give `user` one more key. `key_id` and `secret` are as for `add_key`."""
     with transaction.atomic():
-        issued = add_key(user, expires_at=expires_at)
+        issued = add_key(user, key_id=key_id, secret=secret, expires_at=expires_at)
         audit.record(
             actor, "key.create", issued.access_key, tenant_id=user.tenant_id, user=str(user)
         )

@@ -18,13 +18,25 @@ from tenants.values import Issued
 
 
 def create_key(
-    by: Identity, tenant: str | None, user: str | None = None, expires_at: datetime | None = None
+    by: Identity,
+    tenant: str | None,
+    user: str | None = None,
+    expires_at: datetime | None = None,
+    access_key: str | None = None,
+    secret_key: str | None = None,
 ) -> Issued:
+    """A new key. Its id and its secret are generated unless they are given."""
     by.require(Role.TENANT_USER)
     owner = by.find_user(tenant, user)
     denials.require_new_credential(by, owner)
     tokens.check_expiry(expires_at)
-    return credentials.issue_key(owner, by.actor, expires_at=by.limit_expiry(expires_at))
+    return credentials.issue_key(
+        owner,
+        by.actor,
+        expires_at=by.limit_expiry(expires_at),
+        key_id=access_key,
+        secret=secret_key,
+    )
 
 
 @transaction.atomic
