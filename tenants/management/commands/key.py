@@ -9,7 +9,7 @@ from django.core.management.base import CommandError
 from core import clock
 from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
 from tenants import accounts, credentials, limits
-from tenants.management import limit_options
+from tenants.management import key_options, limit_options
 from tenants.values import Issued, KeyView
 
 
@@ -23,6 +23,7 @@ class Command(NounCommand):
         create.add_argument(
             "--expires-s", type=number(1, TEN_YEARS_S), help="Lifetime of the key in seconds."
         )
+        key_options.add_options(create)
         listed = self.verb("list", self.list, "List keys, without secrets.")
         listed.add_argument("--tenant")
         listed.add_argument("--user", help="Only keys of this user of the tenant.")
@@ -51,7 +52,10 @@ class Command(NounCommand):
         user = accounts.find_user(options["tenant"], options["user"])
         lifetime_s = options["expires_s"]
         expires_at = None if lifetime_s is None else clock.now() + timedelta(seconds=lifetime_s)
-        return _told(credentials.issue_key(user, ACTOR, expires_at=expires_at))
+        key_id, secret = key_options.chosen(options)
+        return _told(
+            credentials.issue_key(user, ACTOR, expires_at=expires_at, key_id=key_id, secret=secret)
+        )
 
     def list(self, options: Options) -> Answer:
         if options["user"] is not None:

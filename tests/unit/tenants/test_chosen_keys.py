@@ -1,6 +1,7 @@
 """Access keys with a chosen id and secret."""
 
 import pytest
+from django.core.management import call_command
 
 from core.errors import EntityAlreadyExists, ValidationError
 from tenants import accounts, credentials
@@ -33,3 +34,13 @@ def test_an_id_of_another_tenant_is_refused_and_its_key_is_kept():
 def test_ids_that_could_be_misread_are_refused(key_id):
     with pytest.raises(ValidationError):
         credentials.issue_key(root_of("chosen"), key_id=key_id, secret="long enough")
+
+
+def test_the_command_reads_the_secret_as_an_editor_saved_it(tmp_path):
+    root_of("chosen")
+    file = tmp_path / "secret.txt"
+    file.write_bytes("\ufeffpä ss/word\r\n".encode())
+    call_command(
+        "key", "create", "--tenant=chosen", "--access-key=app", f"--secret-key-file={file}"
+    )
+    assert load_caller("app").secret == "pä ss/word"
