@@ -78,7 +78,9 @@ def depends_on_address(found: Found, client: Client) -> bool:
     assert found.bucket is not None
     if found.version is not None and swift_headers.is_manifest(found.version.headers):
         policy = found.bucket.documents.get(BucketPolicy.KIND, "")
-        has_own_policies = found.caller is not None and not found.caller.is_root
+        has_own_policies = found.caller is not None and (
+            not found.caller.is_root or found.caller.session is not None
+        )
         if has_own_policies or _SOURCE_ADDRESS in policy.lower():
             return True
     return _SOURCE_ADDRESS in conditions_of_read(found, client)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,6 +13,11 @@ from tenants.iam import sessions
 from tenants.iam.actors import Actor
 from tenants.iam.operations import Keys
 from tenants.iam.session_tags import SessionTags
+
+# MinIO's users give tools that demand an ARN one such as `arn:xxx:xxx:xxx:xxxx`. Any other wrong
+# ARN stays an error, so that a typing mistake does not yield the caller's own permissions.
+_NO_ROLE = re.compile(r"(arn(:x+)+)?")
+_ROLE_ONLY = ("Tags", "TransitiveTagKeys", "SourceIdentity", "ExternalId", "PolicyArns")
 
 
 def get_caller_identity(actor: Actor, given: Parameters) -> Result:
@@ -26,6 +32,8 @@ def get_session_token(actor: Actor, given: Parameters) -> Result:
 
 
 def assume_role(actor: Actor, given: Parameters) -> Result:
+    if _NO_ROLE.fullmatch(given.get("RoleArn", "")):
+        return _assume_without_role(actor, given)
     transitive = given.members("TransitiveTagKeys")
     tags = SessionTags(given.tags(), transitive, given.get("SourceIdentity"))
     return _issued(sessions.assume_role(actor, _role_request(given), tags, given.get("ExternalId")))
@@ -42,6 +50,14 @@ def assume_role_with_web_identity(
         "Provider": claims["iss"],
         "Audience": issued.session.audience,
     }
+
+
+def _assume_without_role(actor: Actor, given: Parameters) -> Result:
+    for name, value in given.items():
+        if value and (parameter := name.partition(".")[0]) in _ROLE_ONLY:
+            raise ValidationError(f"{parameter} needs the RoleArn of a role.")
+    duration_s = given.integer("DurationSeconds")
+    return _issued(sessions.assume_without_role(actor, duration_s, given.get("Policy")))
 
 
 def _role_request(given: Parameters) -> sessions.RoleRequest:

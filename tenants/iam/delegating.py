@@ -35,6 +35,9 @@ def of_caller(caller: Caller | None) -> Delegation:
     if caller is None:
         return Delegation()
     if caller.session is None or not caller.is_role:
+        if caller.session is not None and caller.session.policy is not None:
+            # The work would run as the user, without the session's restrictions.
+            raise AccessDenied("A session with a policy and no role cannot start background work.")
         scope = None
         if caller.scope is not None:
             scope = [dict(one.decision.statement or {}) for one in caller.scope.statements]

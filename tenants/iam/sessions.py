@@ -30,6 +30,8 @@ from tenants.policy.vocabulary import CLAIMS
 from tenants.principal import Caller, digest_of_token, signing_credential
 
 USER_SESSION_DEFAULT_S, USER_SESSION_MAX_S = 43_200, 129_600
+# As at MinIO.
+ROLELESS_SESSION_MAX_S = 365 * 86_400
 MAX_POLICY_LENGTH = 2048
 MAX_POLICY_ARNS = 10
 # Each look-up of a session walks its whole chain.
@@ -66,6 +68,26 @@ def get_session_token(actor: Actor, duration_s: int | None) -> Credentials:
     duration_s = USER_SESSION_DEFAULT_S if duration_s is None else duration_s
     limits.check_range("duration", duration_s, limits.SESSION_MIN_S, USER_SESSION_MAX_S)
     session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
+    return _issue(actor.name, session, duration_s, caller.expires_at)
+
+
+@transaction.atomic
+def assume_without_role(actor: Actor, duration_s: int | None, policy: str | None) -> Credentials:
+    """MinIO's AssumeRole: the caller's own permissions in S3, as far as `policy` allows them too.
+
+    It needs no Allow, since it adds no permission. The session ends with the caller's key.
+    """
+    caller = actor.caller
+    if caller is None or caller.session is not None:
+        raise AccessDenied("AssumeRole without a role needs an access key, not a session.")
+    if actor.decide("sts:AssumeRole", "*").is_explicit_deny:
+        raise AccessDenied(f"{caller.arn} is not authorized to perform sts:AssumeRole.")
+    duration_s = limits.SESSION_DEFAULT_S if duration_s is None else duration_s
+    limits.check_range("duration", duration_s, limits.SESSION_MIN_S, ROLELESS_SESSION_MAX_S)
+    session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
+    if policy is not None:
+        limits.check_text("session_policy", policy, MAX_POLICY_LENGTH)
+        session.policy = limits.check_document(policy, parse_identity_policy)
     return _issue(actor.name, session, duration_s, caller.expires_at)
 
 
