@@ -15,6 +15,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from core.io import deadline
 from core.io.streams import PIECE
+from replication import unknown_elements
 from replication.models import Remote
 from tenants.keyring import keyring
 
@@ -91,6 +92,8 @@ class RemoteClient:
         )
         self._boto.meta.events.register("before-send", self._send)
         self._boto.meta.events.register("after-call.s3.ListObjectVersions", _number_rows)
+        for name in unknown_elements.OPERATIONS:
+            self._boto.meta.events.register(f"after-call.s3.{name}", unknown_elements.record)
 
     def __getattr__(self, operation: str) -> Callable[..., Json]:
         return partial(self.call, operation)

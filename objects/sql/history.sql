@@ -45,7 +45,7 @@ BEGIN
         budget := budget - 1;
         start := name || chr(1);
         common := rolled_up(name, prefix, nullif(delimiter, ''));
-        SELECT 'object', (v.last_modified AT TIME ZONE 'UTC')::text, v.etag, v.size, v.storage_class,
+        SELECT 'object', listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
                v.checksums
         INTO kind, modified, tag, bytes, class, checksums
         FROM version_at(the_bucket, name, moment) v

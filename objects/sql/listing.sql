@@ -34,12 +34,19 @@ CREATE OR REPLACE FUNCTION end_of_keys() RETURNS text LANGUAGE sql IMMUTABLE PAR
     SELECT repeat(chr(1114111), 257)
 $$;
 
+-- The time that listings show, in UTC. `last_modified` is a whole second. An import keeps the source's
+-- microseconds in the millions of the ordinal, which no other version reaches.
+CREATE OR REPLACE FUNCTION listed_time(second timestamptz, ordinal bigint) RETURNS timestamp
+LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+    SELECT (second AT TIME ZONE 'UTC') + coalesce(ordinal / 1000000 % 1000000 * interval '1 microsecond', '0')
+$$;
+
 -- Current objects. The planner sees through a function of this kind: a caller's LIMIT and settings hold.
 -- `modified` is text, as PostgreSQL sends it anyway: nobody makes a time of it only to print it.
 CREATE OR REPLACE FUNCTION current_from(the_bucket uuid, start text, upper text) RETURNS TABLE (
     name text, modified text, tag text, bytes bigint, class text, checksum text
 ) LANGUAGE sql STABLE AS $$
-    SELECT v.key, (v.last_modified AT TIME ZONE 'UTC')::text, v.etag, v.size, v.storage_class,
+    SELECT v.key, listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
            (v.checksums ->> 'algorithm') || '/' || (v.checksums ->> 'type')
     FROM version v
     WHERE v.bucket_id = the_bucket AND v.is_latest AND NOT v.is_marker AND v.key >= start AND v.key < upper
@@ -52,7 +59,7 @@ CREATE OR REPLACE FUNCTION versions_from(the_bucket uuid, start text, above bigi
     modified text, tag text, bytes bigint, class text, checksum text
 ) LANGUAGE sql STABLE AS $$
     SELECT v.key, v.rank, v.id, v.is_latest, v.is_marker, v.is_null,
-           (v.last_modified AT TIME ZONE 'UTC')::text, v.etag, v.size, v.storage_class,
+           listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
            (v.checksums ->> 'algorithm') || '/' || (v.checksums ->> 'type')
     FROM version v
     WHERE v.bucket_id = the_bucket AND (v.key, v.rank) > (start, above) AND v.key < upper

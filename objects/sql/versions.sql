@@ -57,7 +57,8 @@ BEGIN
         RETURN 'precondition';
     END IF;
     IF conditions ? 'modified'
-       AND (old.is_marker OR old.last_modified <> (conditions ->> 'modified')::timestamptz) THEN
+       AND (old.is_marker OR (conditions ->> 'modified')::timestamptz NOT IN (
+           old.last_modified, listed_time(old.last_modified, old.ordinal) AT TIME ZONE 'UTC')) THEN
         RETURN 'precondition';
     END IF;
     RETURN NULL;

@@ -45,6 +45,7 @@ OUTAGE_WAIT_S = 10.0
 _SLOTS = {"small": 8, "medium": 3, "large": 3}
 _BUSY_STATUSES = (429, 502, 503, 504, 507)
 _REST_S = 0.2
+_KEY_IS_TAKEN = "A newer object, or one that was written here, has this key. It was kept."
 # The range leaves the planner only the index of keys, whatever its statistics say.
 _FIRST_OF_KEY = """
     SELECT e.id FROM import_item e
@@ -183,7 +184,7 @@ class Copier:
                     last_error=reason_of(error) if error else "",
                 )
             elif isinstance(error, PreconditionFailed):
-                self._fail(result.bucket, result.version, "A newer object has this key here.")
+                self._fail(result.bucket, result.version, _KEY_IS_TAKEN)
             elif error is not None:
                 self._fail(result.bucket, result.version, reason_of(error))
             elif item.known_tags is None:

@@ -15,7 +15,6 @@ from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.cors import CorsConfiguration, CorsRule
 from buckets.configuration.document import Document
 from buckets.configuration.encryption import BucketEncryption
-from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
@@ -26,7 +25,9 @@ from objects.access.parameters import Parameters
 from objects.models import Version
 from replication import permissions
 from replication.errors import reason_of
+from replication.importing import lifecycle, minio_policy
 from replication.permissions import INTERNAL, Permission
+from replication.unknown_elements import UNKNOWN
 from tenants.iam import delegating
 
 Json = dict[str, Any]
@@ -36,7 +37,10 @@ _LEFT_BEHIND = {
     "replication": "get_bucket_replication",
     "notifications": "get_bucket_notification_configuration",
     "website": "get_bucket_website",
+    "access logging": "get_bucket_logging",
 }
+# Every MinIO names this owner.
+_MINIO_OWNER = "02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4"
 
 
 _OPERATIONS = {
@@ -78,33 +82,35 @@ def prepare(client: Any, bucket: BucketView, actor: str) -> None:
 
 
 def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, str]]:
-    """Set what the bucket lacks. Yields each setting that was not carried, and why."""
+    """Set what the bucket lacks. Yields each setting or element that was not carried, and why."""
     left_out: dict[str, str] = {}
     # Every imported version has an ordinal.
     own_objects = Version.objects.filter(
         Q(ordinal=None) | Q(replication=REPLICA), bucket_id=bucket.id
     )
-    for name, (operation, convert) in _CARRIED.items():
+    for name, operation in _READ_BY.items():
+        dropped: list[str] = []
         try:
-            if answer := read(client, operation, bucket.name):
-                if (document := convert(answer, bucket.name)) is None:
-                    continue
-                if document.KIND not in bucket.documents:
-                    tags = document.tags if isinstance(document, BucketTags) else None
-                    require(bucket, _OPERATIONS[name], tags)
-                    is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
-                    if is_public and "public access block" in left_out:
-                        left_out[name] = "It is public, and the public access block was left out."
-                    elif name in ("policy", "lifecycle", "object lock") and own_objects.exists():
-                        left_out[name] = "It would also apply to objects that were written here."
-                    elif isinstance(document, DefaultRetention):
-                        control.set_object_lock(bucket.id, document, actor=actor)
-                    else:
-                        control.configure(bucket.id, document, actor=actor, is_imported=True)
-                elif bucket.documents[document.KIND] != document.dumps():
-                    left_out[name] = "The bucket here has a different one, which was kept."
+            document = _convert(name, client, operation, bucket, dropped.append)
+            if document is None:
+                pass
+            elif document.KIND not in bucket.documents:
+                tags = document.tags if isinstance(document, BucketTags) else None
+                require(bucket, _OPERATIONS[name], tags)
+                is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
+                if is_public and "public access block" in left_out:
+                    left_out[name] = "It is public, and the public access block was left out."
+                elif name in ("policy", "lifecycle", "object lock") and own_objects.exists():
+                    left_out[name] = "It would also apply to objects that were written here."
+                elif isinstance(document, DefaultRetention):
+                    control.set_object_lock(bucket.id, document, actor=actor)
+                else:
+                    control.configure(bucket.id, document, actor=actor, is_imported=True)
+            elif bucket.documents[document.KIND] != document.dumps():
+                left_out[name] = "The bucket here has a different one, which was kept."
         except (StoreError, ClientError) as error:
             left_out[name] = reason_of(error)
+        yield from ((name, reason) for reason in dropped)
     yield from left_out.items()
     for name, operation in (*_LEFT_BEHIND.items(), ("ACL", "get_bucket_acl")):
         try:
@@ -115,16 +121,52 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
             yield name, str(error)
 
 
+def _convert(
+    name: str, client: Any, operation: str, bucket: BucketView, report: Callable[[str], None]
+) -> Document | None:
+    """One of the source's settings as a document. What it loses goes to `report`."""
+    answer, details = _read(client, operation, bucket.name)
+    unknown = details.get(UNKNOWN, [])
+    if name == "lifecycle":
+        return lifecycle.convert(answer, unknown, bucket, report)
+    for element in unknown:
+        report(f"{element} is not supported here, and was left out.")
+    if not answer or name == "versioning":  # that was set before the objects were copied
+        return None
+    if name != "policy":
+        return _CONVERTERS[name](answer)
+    text = answer["Policy"]
+    if _is_minio(client, details):
+        text = minio_policy.translate(text, report)
+    return None if text is None else BucketPolicy.loads(text, bucket.name)
+
+
+def _is_minio(client: Any, details: Json) -> bool:
+    if details.get("HTTPHeaders", {}).get("server", "").startswith("MinIO"):
+        return True
+    try:  # a proxy may have replaced that header
+        return bool(client.list_buckets().get("Owner", {}).get("ID") == _MINIO_OWNER)
+    except ClientError as error:
+        if error.response["ResponseMetadata"]["HTTPStatusCode"] >= 500:
+            raise
+        return False
+
+
 def read(client: Any, operation: str, bucket: str) -> Json:
     """Empty if the setting is absent, or the server has no such feature."""
+    return _read(client, operation, bucket)[0]
+
+
+def _read(client: Any, operation: str, bucket: str) -> tuple[Json, Json]:
+    """The setting, and the answer's `ResponseMetadata`."""
     try:
         answer: Json = getattr(client, operation)(Bucket=bucket)
     except ClientError as error:
         if error.response["ResponseMetadata"]["HTTPStatusCode"] in (404, 405, 501):
-            return {}
+            return {}, {}
         raise
-    del answer["ResponseMetadata"]
-    return answer
+    details = answer.pop("ResponseMetadata")
+    return answer, details
 
 
 def _snake_case(values: Json) -> Json:
@@ -133,41 +175,6 @@ def _snake_case(values: Json) -> Json:
 
 def _tags(listed: list[Json]) -> dict[str, str]:
     return {tag["Key"]: tag["Value"] for tag in listed}
-
-
-def _transition(given: Json) -> Transition:
-    return Transition(
-        storage_class=given["StorageClass"],
-        days=given.get("Days", given.get("NoncurrentDays")),
-        on_date=given["Date"].date() if "Date" in given else None,
-        keep_newer=given.get("NewerNoncurrentVersions"),
-    )
-
-
-def _lifecycle_rule(number: int, rule: Json) -> LifecycleRule:
-    filters = rule.get("Filter", {})
-    filters |= filters.get("And", {})
-    current, noncurrent = rule.get("Expiration", {}), rule.get("NoncurrentVersionExpiration", {})
-    return LifecycleRule(
-        id=rule.get("ID") or f"rule-{number + 1}",
-        enabled=rule["Status"] == "Enabled",
-        prefix=filters.get("Prefix") or rule.get("Prefix"),
-        tags=_tags([filters["Tag"]] if "Tag" in filters else filters.get("Tags", [])),
-        size_greater_than=filters.get("ObjectSizeGreaterThan"),
-        size_less_than=filters.get("ObjectSizeLessThan"),
-        expiration_days=current.get("Days"),
-        expiration_date=current["Date"].date() if "Date" in current else None,
-        expire_delete_markers=current.get("ExpiredObjectDeleteMarker"),
-        noncurrent_days=noncurrent.get("NoncurrentDays"),
-        noncurrent_keep_newer=noncurrent.get("NewerNoncurrentVersions"),
-        abort_uploads_days=rule.get("AbortIncompleteMultipartUpload", {}).get(
-            "DaysAfterInitiation"
-        ),
-        transitions=[_transition(one) for one in rule.get("Transitions", ())],
-        noncurrent_transitions=[
-            _transition(one) for one in rule.get("NoncurrentVersionTransitions", ())
-        ],
-    )
 
 
 def _encryption(given: Json) -> BucketEncryption | None:
@@ -184,28 +191,24 @@ def _default_retention(given: Json) -> DefaultRetention | None:
 
 
 # The public access block comes first, so that the policy is never more public than it was.
-_CARRIED: dict[str, tuple[str, Callable[[Json, str], Document | None]]] = {
-    "public access block": (
-        "get_public_access_block",
-        lambda given, _: PublicAccessBlock(**_snake_case(given["PublicAccessBlockConfiguration"])),
+_READ_BY = {
+    "public access block": "get_public_access_block",
+    "policy": "get_bucket_policy",
+    "versioning": "get_bucket_versioning",
+    "encryption": "get_bucket_encryption",
+    "object lock": "get_object_lock_configuration",
+    "tags": "get_bucket_tagging",
+    "CORS": "get_bucket_cors",
+    "lifecycle": "get_bucket_lifecycle_configuration",
+}
+_CONVERTERS: dict[str, Callable[[Json], Document | None]] = {
+    "public access block": lambda given: PublicAccessBlock(
+        **_snake_case(given["PublicAccessBlockConfiguration"])
     ),
-    "policy": (
-        "get_bucket_policy",
-        lambda given, bucket: BucketPolicy.loads(given["Policy"], bucket),
-    ),
-    "encryption": ("get_bucket_encryption", lambda given, _: _encryption(given)),
-    "object lock": ("get_object_lock_configuration", lambda given, _: _default_retention(given)),
-    "tags": ("get_bucket_tagging", lambda given, _: BucketTags(_tags(given["TagSet"]))),
-    "CORS": (
-        "get_bucket_cors",
-        lambda given, _: CorsConfiguration(
-            [CorsRule(**_snake_case(rule)) for rule in given["CORSRules"]]
-        ),
-    ),
-    "lifecycle": (
-        "get_bucket_lifecycle_configuration",
-        lambda given, _: LifecycleConfiguration(
-            [_lifecycle_rule(*pair) for pair in enumerate(given["Rules"])]
-        ),
+    "encryption": _encryption,
+    "object lock": _default_retention,
+    "tags": lambda given: BucketTags(_tags(given["TagSet"])),
+    "CORS": lambda given: CorsConfiguration(
+        [CorsRule(**_snake_case(rule)) for rule in given["CORSRules"]]
     ),
 }

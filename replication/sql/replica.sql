@@ -284,10 +284,10 @@ BEGIN
         RETURN result;
     END IF;
     IF versioning = '' THEN
-        -- Only an import gets here. It never replaces what is newer.
+        -- Only an import gets here. It never replaces what is newer, or what was written here.
         old := newest_version(made.bucket_id, made.key);
         IF made.is_marker OR NOT made.is_null OR old.last_modified > made.last_modified
-           OR old.last_modified = made.last_modified AND old.ordinal IS NULL THEN
+           OR old.id IS NOT NULL AND old.ordinal IS NULL THEN
             result.outcome := 'precondition';
             RETURN result;
         END IF;

@@ -154,10 +154,7 @@ def test_minio_buckets_import_byte_for_byte_and_again_for_the_difference(regions
     fields = ("Key", "IsLatest", "LastModified", "ETag")
     for bucket in buckets:
         assert contents(east.s3, bucket) == contents(minio, bucket)
-        assert history(east.s3, bucket, fields) == [
-            row | {"LastModified": row["LastModified"].replace(microsecond=0)}
-            for row in history(minio, bucket, fields)
-        ]
+        assert history(east.s3, bucket, fields) == history(minio, bucket, fields)
     assert east.s3.get_bucket_lifecycle_configuration(Bucket="moved")["Rules"] == [rule]
     assert "moved/*" in east.s3.get_bucket_policy(Bucket="moved")["Policy"]
 

@@ -1,10 +1,15 @@
 """Importing from real MinIO through a front: failing objects, outages, large objects, and order."""
 
+import json
 import random
+import re
 import threading
+from datetime import timedelta
 
 import pytest
 
+from buckets import control
+from core import clock
 from core.names import random_hex
 from jobs.step import NotYet
 from objects.models import Upload
@@ -282,3 +287,89 @@ def test_versions_and_markers_keep_the_order_of_the_listing(source, history):
     assert source.finish() == []
     expected = [f"e{n}" if kind == "Version" else "" for n, (kind, _) in enumerate(history)]
     assert [one.etag for one in versions(source.bucket)] == expected
+
+
+def test_listings_show_the_times_of_the_source_to_the_millisecond(s3, source):
+    for key in ("a", "a", "b", "c"):
+        source.put(key)
+    source.minio.delete_object(Bucket=source.bucket, Key="c")
+    source.start()
+    assert source.finish() == []
+
+    def times(client):
+        listed = client.list_object_versions(Bucket=source.bucket)
+        current = client.list_objects_v2(Bucket=source.bucket)["Contents"]
+        return [
+            row["LastModified"] for row in listed["Versions"] + listed["DeleteMarkers"] + current
+        ]
+
+    assert times(s3) == times(source.minio)
+
+
+def test_an_older_object_that_was_written_here_is_not_replaced(s3, source):
+    source.bucket += "-flat"
+    for client in (s3, source.minio):
+        client.create_bucket(Bucket=source.bucket)
+    s3.put_object(Bucket=source.bucket, Key="k", Body=b"own")
+    later = b"<LastModified>" + (clock.now() + timedelta(seconds=5)).isoformat().encode()
+
+    def dated_later(call):
+        status, headers, body = source.front.forward(call)
+        body = re.sub(rb"<LastModified>[^<]*", later, body)
+        return status, headers | {"content-length": str(len(body))}, body
+
+    source.put("k")
+    source.front.misbehave(lambda call: "list-type" in call.query, dated_later)
+    source.start()
+    assert ("failed", "k") in source.finish()
+    assert read(s3, source.bucket, "k") == b"own"
+
+
+def test_each_dropped_lifecycle_element_is_reported_and_no_rule_is_widened(source):
+    days = "<Expiration><Days>9</Days></Expiration>"
+    rules = {
+        "all": days.replace("</Days>", "</Days><ExpiredObjectAllVersions>true"
+                            "</ExpiredObjectAllVersions>"),
+        "markers": "<DelMarkerExpiration><Days>3</Days></DelMarkerExpiration>",
+        "narrow": f"<Filter><Suffix>.tmp</Suffix></Filter>{days}",
+        "tier": f"<Transition><Days>1</Days><StorageClass>WARM</StorageClass></Transition>{days}",
+        "plain": f"<Filter><And><Tag><Key>a</Key><Value>b</Value></Tag></And></Filter>{days}",
+    }  # fmt: skip
+    listed = "".join(
+        f"<Rule><ID>{name}</ID><Status>Enabled</Status>{rule}</Rule>"
+        for name, rule in rules.items()
+    )
+    document = f"<LifecycleConfiguration>{listed}</LifecycleConfiguration>".encode()
+    source.front.misbehave(lambda call: "lifecycle" in call.query, lambda _: (200, {}, document))
+    source.start()
+    source.finish()
+    details = [one["detail"] for one in source.run.report["findings"]]
+    named = ("ExpiredObjectAllVersions", "DelMarkerExpiration", "Filter/Suffix", "WARM")
+    assert all(name in detail for name, detail in zip(named, details, strict=True))
+    carried = json.loads(control.get(source.bucket).documents["lifecycle"])
+    assert [(one["id"], one["tags"]) for one in carried] == [
+        ("all", {}),
+        ("tier", {}),
+        ("plain", {"a": "b"}),
+    ]
+
+
+def test_a_deny_in_minios_bucket_policy_binds_only_anonymous_requests(s3, source):
+    statements = [
+        {"Effect": effect, "Principal": {"AWS": [principal]}, "Action": "s3:GetObject"}
+        | {"Resource": f"arn:aws:s3:::{source.bucket}/{keys}"}
+        for effect, principal, keys in (
+            ("Allow", "*", "*"),
+            ("Deny", "*", "secret"),
+            ("Allow", "bob", "secret"),
+        )
+    ]
+    policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
+    source.minio.put_bucket_policy(Bucket=source.bucket, Policy=policy)
+    source.put("secret")
+    source.start()
+    assert source.finish() == [("setting", None)]
+    assert read(s3, source.bucket, "secret") == b"body"
+    carried = json.loads(s3.get_bucket_policy(Bucket=source.bucket)["Policy"])["Statement"]
+    only_anonymous = {"StringEquals": {"aws:PrincipalType": "Anonymous"}}
+    assert [one["Condition"] for one in carried] == [only_anonymous] * 2
