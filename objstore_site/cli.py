@@ -10,12 +10,17 @@ from core.settings.flags import settings_parser
 from core.version import VERSION
 
 # Imported on demand, so that a storage node does not load Django.
-_MODULES = {"run": "objstore_site.local.__main__", "serve": "objstore_site.serve"}
+_MODULES = {
+    "run": "objstore_site.local.__main__",
+    "serve": "objstore_site.serve",
+    "server": "objstore_site.server.command",
+}
 _DESCRIPTION = """\
 A distributed, S3-compatible object store.
 
 commands:
   run [DRIVE_PATH ...]  start a whole store on this machine
+  server DIR{1...N}     the same, with MinIO's command line and variables
   serve ROLE            start one process of a cluster
   tenant, user, key     manage accounts and access keys
   group, role, policy   manage IAM; see also oidc and session

@@ -81,7 +81,7 @@ class Terminal:
 objstore is ready after {self._seconds()}.
 
   S3         {endpoint}{_describe_swift(config, scheme)}
-  console    {console}/    user admin, {password}
+  console    {console}/    user {credentials.get("admin_user") or "admin"}, {password}
   REST API   {console}/api/v1/docs/
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
   nodes      {_describe_nodes(config, drives)}

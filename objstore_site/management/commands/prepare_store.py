@@ -14,7 +14,7 @@ from typing import Any
 
 from django.contrib.auth.models import User
 from django.core.management import call_command
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
@@ -103,14 +103,15 @@ class Command(BaseCommand):
                 credentials.write(home.credentials, dict.fromkeys(SHARED, "") | known | own)
                 return  # only the directory changes identities
         access_key, secret_key = _first_key(current, known)
-        password, hashed = _admin(current, known)
+        admin_user = _admin_name(current, known)
+        password, hashed = _admin(current, known, admin_user)
         wanted = {
             "endpoint": credentials.endpoint(current),
             "region": current.s3.region,
             "access_key": access_key,
             "secret_key": secret_key,
             "api_token": _api_token(current, known),
-            "admin_user": ADMIN,
+            "admin_user": admin_user,
             "admin_password": password,
             "admin_password_hash": hashed,
         }
@@ -169,10 +170,26 @@ def _api_token(current: Config, known: dict[str, str]) -> str:
     return tokens.issue(root, "credentials.json", role=Role.OPERATOR, actor=ACTOR)[1]
 
 
-def _admin(current: Config, known: dict[str, str]) -> tuple[str, str]:
+def _admin_name(current: Config, known: dict[str, str]) -> str:
+    """The name of the console's admin. A new one retires the login and root key of the former."""
+    former = known.get("admin_user") or ADMIN
+    name = current.cluster.admin_user or former
+    if name == former:
+        return name
+    if not User.objects.filter(username=name).exists():
+        User.objects.filter(username=former).update(username=name)
+    elif User.objects.filter(username=former).exists():
+        raise CommandError(f"Another user of the console is already named {name}.")
+    is_replaced = current.cluster.access_key == name and known.get("access_key") == former
+    if is_replaced and AccessKey.objects.filter(pk=former).exists():
+        keys.delete(former, ACTOR)
+    return name
+
+
+def _admin(current: Config, known: dict[str, str], name: str) -> tuple[str, str]:
     """The password of the console's admin, as far as we know it, and its hash."""
     given, told = current.cluster.admin_password, known.get("admin_password")
-    user = User.objects.filter(username=ADMIN).first()
+    user = User.objects.filter(username=name).first()
     # Trying a password takes a tenth of a start: only when its hash has changed.
     if user is not None and told is not None and given in ("", told):
         if user.password == known.get("admin_password_hash") or user.check_password(told):
@@ -184,7 +201,7 @@ def _admin(current: Config, known: dict[str, str]) -> tuple[str, str]:
     if user is None and not given and User.objects.filter(is_superuser=True).exists():
         return "", ""  # an operator has put another in its place
     password = given or told or secrets.token_urlsafe(12)
-    user = user or User(username=ADMIN, is_staff=True, is_superuser=True)
+    user = user or User(username=name, is_staff=True, is_superuser=True)
     user.set_password(password)
     user.save()
     return password, user.password

@@ -1,0 +1,84 @@
+"""Where the store lives, given the directories of a `minio server` command line."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from objstore_site.local.complaint import Complaint
+
+MAX_DIRECTORIES = 256
+_RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
+# With several directories, these are made in them.
+_HOME, _DRIVE = "objstore-home", "objstore-drive"
+
+
+def expand(arguments: Sequence[str]) -> list[Path]:
+    """The absolute paths that arguments such as `/mnt/disk{01...12}` stand for."""
+    waiting, paths = list(arguments), []
+    while waiting:
+        text = waiting.pop(0)
+        if "://" in text:
+            raise Complaint(
+                f"{text} is a drive on a host, but `objstore server` runs on one host. Build a"
+                " cluster with `objstore cluster init` and `objstore cluster join`."
+            )
+        if match := _RANGE.search(text):
+            first, last = int(match[1]), int(match[2])
+            if not 0 <= last - first < MAX_DIRECTORIES - len(paths) - len(waiting):
+                raise Complaint(f"{text} must count upwards, to {MAX_DIRECTORIES} drives at most.")
+            width = len(match[1]) if match[1].startswith("0") else 0
+            waiting[:0] = [
+                f"{text[: match.start()]}{number:0{width}}{text[match.end() :]}"
+                for number in range(first, last + 1)
+            ]
+        elif not text.strip() or "{" in text or "}" in text:
+            raise Complaint(f"{text!r} is not a directory, or a range such as /data{{1...4}}.")
+        else:
+            paths.append(Path(os.path.abspath(os.path.expanduser(text))))
+    if not paths:
+        raise Complaint("Name a directory, as in `objstore server /data`, or set MINIO_VOLUMES.")
+    return paths
+
+
+def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[Path]]:
+    """The home, and the drives outside it. Changes nothing."""
+    for directory in (*directories, *([home] if home else ())):
+        for place in (directory, *directory.parents):
+            if os.path.lexists(place / ".minio.sys"):
+                raise Complaint(
+                    f"{place} holds MinIO's data, which objstore cannot read. Nothing was changed."
+                    " Start with an empty directory, and copy from the running MinIO with"
+                    " `objstore import` (docs/how-to/import.md)."
+                )
+    first = directories[0]
+    is_one_of_several = os.path.exists(first / _DRIVE)
+    if len(directories) == 1 and home in (None, first) and not is_one_of_several:
+        if not (first / "run").is_dir():
+            _require_unused(first)
+        return first, []
+    for directory in directories:
+        if not os.path.exists(directory / _DRIVE):
+            _require_unused(directory)
+    homes = [one / _HOME for one in directories if os.path.exists(one / _HOME)]
+    if len(homes) > 1:
+        raise Complaint(f"{homes[0].parent} and {homes[1].parent} belong to different stores.")
+    if not (home or homes) and any(os.path.exists(one / _DRIVE) for one in directories):
+        raise Complaint(
+            f"These are drives of a store, but none has its {_HOME}. Mount the missing directory,"
+            " or name the home with --home."
+        )
+    return home or next(iter(homes), first / _HOME), [one / _DRIVE for one in directories]
+
+
+def _require_unused(directory: Path) -> None:
+    try:
+        names = set(os.listdir(directory)) - {"lost+found", _HOME}
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        raise Complaint(f"{directory} cannot be used: {error.strerror}.") from None
+    if names:
+        raise Complaint(f"{directory} is not empty. A new store needs empty directories.")

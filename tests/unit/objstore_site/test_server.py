@@ -1,0 +1,56 @@
+"""What `objstore server` makes of MinIO's command line and variables."""
+
+from pathlib import Path
+
+import pytest
+
+from objstore_site.local.complaint import Complaint
+from objstore_site.server import directories, variables
+
+
+def test_ranges_expand_with_their_padding():
+    found = directories.expand(["/d{09...10}/{1...2}"])
+    assert found == [Path(one) for one in ("/d09/1", "/d09/2", "/d10/1", "/d10/2")]
+
+
+@pytest.mark.parametrize("text", ["http://h{1...4}/d", "/d{1..4}", "/d{4...1}", "/{1...99999}", ""])
+def test_other_forms_are_refused(text):
+    with pytest.raises(Complaint):
+        directories.expand([text])
+
+
+def test_minios_data_is_refused_untouched(tmp_path):
+    (tmp_path / "b" / ".minio.sys").mkdir(parents=True)
+    with pytest.raises(Complaint, match="objstore import"):
+        directories.layout([tmp_path / "a", tmp_path / "b"], None)
+    assert {one.name for one in tmp_path.rglob("*")} == {"b", ".minio.sys"}
+
+
+def test_the_home_is_found_in_any_order_and_never_made_twice(tmp_path):
+    first, second = tmp_path / "1", tmp_path / "2"
+    home, drives = directories.layout([first, second], None)
+    for path in (home, *drives):
+        path.mkdir(parents=True)
+    assert directories.layout([second, first], None)[0] == home
+    with pytest.raises(Complaint, match="Mount the missing"):
+        directories.layout([tmp_path / "3", second], None)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_credentials_come_from_files_as_editors_save_them(tmp_path, encoding):
+    (tmp_path / "password").write_text("a secret #1\r\n", encoding)
+    lines = (
+        f'# MinIO\r\nexport MINIO_ROOT_USER="ann"\r\nMINIO_ROOT_PASSWORD_FILE={tmp_path}/password'
+    )
+    (tmp_path / "env").write_text(lines, encoding)
+    given = variables.gather({"MINIO_CONFIG_ENV_FILE": str(tmp_path / "env"), "MINIO_ODD": "1"})
+    found = variables.settings(given)
+    assert found["OBJSTORE_ROOT_ACCESS_KEY"].text == "ann"
+    assert found["OBJSTORE_ROOT_SECRET_KEY"].text == "a secret #1"
+    assert variables.ignored(given) == ["MINIO_ODD"]
+
+
+@pytest.mark.parametrize("name", ["MINIO_KMS_AUTO_ENCRYPTION", "MINIO_IDENTITY_LDAP_SERVER_ADDR"])
+def test_a_variable_that_protects_something_is_not_passed_over(name):
+    with pytest.raises(Complaint, match=name):
+        variables.settings({name: "on"})
