@@ -268,6 +268,12 @@ IMPORT = Family(
     subject="import",
     external=True,
 )
+IMPORT_PASSES = Family(
+    name="import_passes",
+    does="Makes the dry run of an import, or follows its source until the cut-over.",
+    subject="import",
+    external=True,
+)
 MIRROR = Family(
     name="mirror",
     does="Moves a bucket to another cell, or brings its standby up to date.",

@@ -136,6 +136,7 @@ EXEMPT = {
     "iam_session": "Clients request new temporary credentials.",
     "import_item": "Running the import again finds what is missing.",
     "import_run": "Running the import again finds what is missing.",
+    "import_version": "Without a row, follow mode keeps a version that the source has deleted.",
     "job": "Rebuild and the scheduled jobs queue outstanding work again.",
     "job_done": "History only.",
     "journal_placement": "The journal job lists the drives again.",

@@ -10,6 +10,7 @@ from objstore_django.admin_base import ReadOnlyAdmin, actor
 from replication import links
 from replication.models import (
     Import,
+    ImportedVersion,
     ImportItem,
     Link,
     PlainReplica,
@@ -72,6 +73,13 @@ class PlainReplicaAdmin(ReadOnlyAdmin):
 class ImportAdmin(ReadOnlyAdmin):
     list_display = ("remote", "tenant", "copied_versions", "copied_bytes", "created", "finished")
     search_fields = ("remote__name",)
+
+
+@admin.register(ImportedVersion)
+class ImportedVersionAdmin(ReadOnlyAdmin):
+    list_display = ("id", "remote", "version_id")
+    list_select_related = ("remote",)
+    search_fields = ("=id",)
 
 
 @admin.register(ImportItem)

@@ -211,6 +211,11 @@ class PlainReplica(models.Model):
 class Import(models.Model):
     """One run of `import`."""
 
+    class Mode(models.TextChoices):
+        COPY = "copy"
+        DRY_RUN = "dry_run"
+        FOLLOW = "follow"
+
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     remote = models.ForeignKey(Remote, on_delete=models.CASCADE)
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE)
@@ -224,6 +229,11 @@ class Import(models.Model):
         help_text="Bucket number, key, buckets left out, and failed listings.",
     )
     report = models.JSONField(default=dict)
+    mode = models.TextField(choices=Mode, default=Mode.COPY, db_default=Mode.COPY)
+    state = models.JSONField(
+        default=dict, db_default={}, help_text="A dry run's plan, or the passes of follow mode."
+    )
+    finish_requested = models.DateTimeField(null=True, blank=True)
     created = models.DateTimeField(db_default=Now())
     finished = models.DateTimeField(null=True, blank=True)
 
@@ -232,6 +242,23 @@ class Import(models.Model):
 
     def __str__(self) -> str:
         return f"import from {self.remote}"
+
+
+class ImportedVersion(models.Model):
+    """A version that came from a remote. Follow mode deletes no others."""
+
+    id = models.UUIDField(primary_key=True, help_text="The version's id here.")
+    remote = models.ForeignKey(Remote, on_delete=models.CASCADE, db_constraint=False)
+    version_id = models.TextField(blank=True, help_text="Its id at the source.")
+    attributes = models.JSONField(
+        null=True, blank=True, help_text="Its tags and lock at the source, once it is here."
+    )
+
+    class Meta:
+        db_table = "import_version"
+
+    def __str__(self) -> str:
+        return self.id.hex
 
 
 class ImportItem(models.Model):

@@ -17,7 +17,8 @@ _HOME, _DRIVE = "objstore-home", "objstore-drive"
 
 def expand(arguments: Sequence[str]) -> list[Path]:
     """The absolute paths that arguments such as `/mnt/disk{01...12}` stand for."""
-    waiting, paths = list(arguments), []
+    waiting = list(arguments)
+    paths: list[Path] = []
     while waiting:
         text = waiting.pop(0)
         if "://" in text:

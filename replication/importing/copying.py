@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import time
 from collections import deque
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -29,9 +27,11 @@ from objects.services.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
 from objstore_django import statements
 from replication.errors import Refused, reason_of
-from replication.importing.versions import Copy, RemoteVersion
-from replication.inventory import Entry, Report
-from replication.models import SIZE_CLASSES, Import, ImportItem
+from replication.importing.selection import KEY_IS_TAKEN
+from replication.importing.updates import Attributes
+from replication.importing.versions import ChangedAtSource, Copy, RemoteVersion
+from replication.inventory import Report
+from replication.models import SIZE_CLASSES, Import, ImportedVersion, ImportItem
 from replication.principal import Principal
 from replication.pump import LARGE_BEGUN, POLL_S, Pump
 from replication.remote_client import CLIENT_ERRORS, RemoteClient
@@ -45,7 +45,6 @@ OUTAGE_WAIT_S = 10.0
 _SLOTS = {"small": 8, "medium": 3, "large": 3}
 _BUSY_STATUSES = (429, 502, 503, 504, 507)
 _REST_S = 0.2
-_KEY_IS_TAKEN = "A newer object, or one that was written here, has this key. It was kept."
 # The range leaves the planner only the index of keys, whatever its statistics say.
 _FIRST_OF_KEY = """
     SELECT e.id FROM import_item e
@@ -91,6 +90,7 @@ class _Result:
     is_done: bool = False
     error: Exception | None = None
     counts: bool = True
+    attributes: Attributes | None = None
 
 
 class Copier:
@@ -108,24 +108,6 @@ class Copier:
     @property
     def is_busy(self) -> bool:
         return bool(self._pump.busy)
-
-    def queue(
-        self, bucket: BucketView, keys: Sequence[tuple[str, list[RemoteVersion], list[Entry]]]
-    ) -> None:
-        """Add an item for each listed version that is missing here, or whose tags may differ."""
-        items = []
-        for key, theirs, ours in keys:
-            tags = {one.identity: json.loads(one.tags) for one in ours}
-            for version in theirs:
-                known_tags = tags.get(str(version.identity(bucket)))
-                if "\0" in key + version.version_id + version.etag:
-                    self._fail(bucket, version, "A key cannot contain a NUL character here.")
-                elif known_tags is None or not version.is_marker:
-                    item = ImportItem(run=self._run, bucket_id=bucket.id, key=key)
-                    item.version, item.known_tags = msgspec.to_builtins(version), known_tags
-                    item.size = max(0, version.size) if known_tags is None else 0
-                    items.append(item)
-        ImportItem.objects.bulk_create(items, batch_size=1000)
 
     def start(self) -> bool:
         """Fill the lanes. Returns whether there is room for more small items than are queued."""
@@ -173,6 +155,7 @@ class Copier:
         """Update the items, the report and the run's counters. The caller saves the run."""
         results = [self._results.popleft() for _ in range(len(self._results))]
         self._run.items.filter(id__in=[one.item.id for one in results if one.is_done]).delete()
+        self._remember([one for one in results if one.is_done and one.error is None])
         for result in results:
             item, error = result.item, result.error
             if not result.is_done:
@@ -184,7 +167,9 @@ class Copier:
                     last_error=reason_of(error) if error else "",
                 )
             elif isinstance(error, PreconditionFailed):
-                self._fail(result.bucket, result.version, _KEY_IS_TAKEN)
+                self._fail(result.bucket, result.version, KEY_IS_TAKEN)
+            elif error is not None and self._is_left_to_next_pass(error):
+                self._report.add("pending", bucket=result.bucket.name, key=item.key)
             elif error is not None:
                 self._fail(result.bucket, result.version, reason_of(error))
             elif item.known_tags is None:
@@ -194,6 +179,23 @@ class Copier:
 
     def close(self) -> None:
         self._pump.close()
+
+    def _remember(self, results: list[_Result]) -> None:
+        gone = [one.version.gone for one in results if one.version.gone]
+        ImportedVersion.objects.filter(id__in=gone).delete()
+        changed = [
+            ImportedVersion(id=one.version.identity(one.bucket), attributes=one.attributes)
+            for one in results
+            if not one.version.gone and one.attributes != one.version.known
+        ]
+        ImportedVersion.objects.bulk_update(changed, ["attributes"])
+
+    def _is_left_to_next_pass(self, error: Exception) -> bool:
+        if self._run.mode != Import.Mode.FOLLOW or self._run.state["is_final"]:
+            return False
+        if isinstance(error, ClientError):
+            return error.response["ResponseMetadata"]["HTTPStatusCode"] in (404, 412)
+        return isinstance(error, ChangedAtSource)
 
     def _buckets(self, ids: set[UUID]) -> dict[UUID, BucketView]:
         """The items of a bucket that has been deleted are dropped; the comparison names them."""
@@ -207,6 +209,7 @@ class Copier:
         copy = Copy(store, self._client, self._principal, bucket, result.version)
         try:
             result.is_done = await copy.step(item.known_tags)
+            result.attributes = copy.attributes
         except Exception as error:
             if not isinstance(error, (StoreError, Refused, *CLIENT_ERRORS)):
                 log.exception("Import failed", extra={"bucket": bucket.name, "key": item.key})

@@ -5,36 +5,40 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import asdict
+from datetime import datetime
 from itertools import islice
 from typing import Any
 
 from django.db import transaction
+from django.db.models import Sum
 
-from buckets import control
+from buckets import control, directory
 from buckets.models import Bucket
 from buckets.values import BucketView
 from core import clock
 from core.config import config
-from core.errors import AccountProblem, InvalidRequest, StoreError
+from core.errors import AccountProblem, BucketAlreadyExists, InvalidRequest, StoreError
 from core.names import check_bucket_name
-from jobs.catalogue import IMPORT
+from jobs.catalogue import IMPORT, IMPORT_PASSES
 from jobs.enqueue import enqueue
 from jobs.models import Job
 from objects import blocking
 from objects.access.authorization import check_standing
 from replication import inventory, remotes
 from replication.errors import Refused, reason_of
-from replication.importing import copying, settings, versions
+from replication.importing import copying, selection, settings, versions
 from replication.importing.copying import Copier, is_temporary, source_answers
 from replication.importing.versions import RemoteVersion
 from replication.inventory import Entry, Report
-from replication.models import Import
+from replication.models import Import, Remote
 from replication.principal import Principal
 from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient
 from tenants import accounts, audit
 from tenants.iam import delegating
 
 KEYS_PER_STEP = 200
+# The listing runs so many versions ahead, which gives the progress bar its total.
+_LISTED_AHEAD = 100_000
 _MAX_BUCKET_PAGES = 1000
 _ACTOR = "import"
 
@@ -42,9 +46,21 @@ _Keys = list[tuple[str, list[RemoteVersion], list[Entry]]]
 
 
 def start(
-    remote_name: str, buckets: Sequence[str], tenant: str | None, actor: str
+    remote_name: str,
+    buckets: Sequence[str],
+    tenant: str | None,
+    actor: str,
+    *,
+    dry_run: bool = False,
+    follow: bool = False,
+    finish: bool = False,
 ) -> tuple[Import, Job]:
-    """Queue an import of these buckets, or of all. The tenant defaults to the remote's."""
+    """Queue an import of these buckets, or of all. The tenant defaults to the remote's.
+
+    `follow` and `finish` join the import that follows this remote, if there is one.
+    """
+    if dry_run and (follow or finish):
+        raise InvalidRequest("A dry run neither follows nor finishes.")
     remote = remotes.find(remote_name)
     owner = (
         remote.tenant
@@ -58,26 +74,72 @@ def start(
         with closing(RemoteClient(remote)) as client:
             for name in names:
                 client.list_objects_v2(Bucket=name, MaxKeys=1)
-            for number, page in enumerate(() if names else client.pages("list_buckets")):
-                if number == _MAX_BUCKET_PAGES:
-                    raise BadAnswer("The listing does not end.")
-                names += [row["Name"] for row in page.get("Buckets", ())]
+            names = names or list_buckets(client)
     except CLIENT_ERRORS as error:
         raise InvalidRequest(f"Cannot list the buckets of {remote.name}: {error}") from error
+    is_following = follow or finish
+    mode = Import.Mode.DRY_RUN if dry_run else Import.Mode.COPY
+    run = Import(remote=remote, tenant=owner, buckets=names)
+    run.mode = Import.Mode.FOLLOW if is_following else mode
+    run.state = {"all_buckets": not buckets}
+    # A worker of an earlier release would take any run of its own job type for a plain copy.
+    family = IMPORT if run.mode == Import.Mode.COPY else IMPORT_PASSES
     with transaction.atomic():
-        run = Import.objects.create(remote=remote, tenant=owner, buckets=names)
-        enqueue(IMPORT, run.id)
-        audit.record(actor, "import.start", remote.name, tenant=owner.name, buckets=len(names))
-        return run, Job.objects.get(family=IMPORT.name, key=str(run.id))
+        if is_following and (running := _following(remote)) is not None:
+            if (buckets and names != running.buckets) or (tenant and owner != running.tenant):
+                raise InvalidRequest(
+                    f"An import of other buckets, or for another tenant, follows {remote.name}."
+                )
+            run = running
+        else:
+            run.save()
+            audit.record(actor, "import.start", remote.name, tenant=owner.name, buckets=len(names))
+        if finish:
+            # Each request needs a pass that begins after it.
+            if run.finish_requested is not None:
+                raise InvalidRequest("The import is already finishing; see `objstore jobs list`.")
+            run.finish_requested = clock.now()
+            run.save(update_fields=["finish_requested"])
+            audit.record(actor, "import.finish", remote.name)
+        enqueue(family, run.id)
+        return run, Job.objects.get(family=family.name, key=str(run.id))
+
+
+def _following(remote: Remote) -> Import | None:
+    """The unfinished run whose job has not been cancelled. Locks the remote."""
+    Remote.objects.select_for_update(no_key=True).get(id=remote.id)
+    jobs = Job.objects.filter(family=IMPORT_PASSES.name).values_list("key", flat=True)
+    return remote.import_set.filter(
+        mode=Import.Mode.FOLLOW, finished=None, id__in=list(jobs)
+    ).first()
+
+
+def list_buckets(client: RemoteClient) -> list[str]:
+    names = []
+    for number, page in enumerate(client.pages("list_buckets")):
+        if number == _MAX_BUCKET_PAGES:
+            raise BadAnswer("The listing does not end.")
+        names += [row["Name"] for row in page.get("Buckets", ())]
+    return names
 
 
 def describe(run: Import) -> dict[str, Any]:
     shown = ("id", "buckets", "copied_versions", "copied_bytes", "created", "finished")
+    is_open = run.finished is None
+    synced = run.state.get("synced")
+    synced_at = datetime.fromisoformat(synced) if synced else None
+    report = run.state.get("last_report", run.report) if is_open else run.report
     return {
         "remote": run.remote.name,
         "tenant": run.tenant.name,
         **{name: getattr(run, name) for name in shown},
-        **asdict(Report(**run.report)),
+        **asdict(Report(**report)),
+        "mode": run.mode,
+        "pending_bytes": (is_open and run.items.aggregate(all=Sum("size"))["all"]) or 0,
+        "plan": [{"bucket": name, **one} for name, one in run.state.get("plan", {}).items()],
+        "synced_at": synced_at,
+        "behind_s": (clock.now() - synced_at).total_seconds() if synced_at and is_open else None,
+        "finish_requested": run.finish_requested,
     }
 
 
@@ -101,20 +163,26 @@ class Importer:
         self._failures: int = saved[3]  # of listings, in a row
         self._passes: dict[str, Iterator[tuple[BucketView, _Keys]]] = {}
         self._retry_at = 0.0
+        self._is_dry = run.mode == Import.Mode.DRY_RUN
+        # Only the last pass of follow mode compares, and carries the settings.
+        self._is_interim = run.mode == Import.Mode.FOLLOW and not run.state["is_final"]
+        self._ahead = run.items.count()
 
     def steps(self) -> Generator[bool]:
         """Yields whether nothing is in flight. Raises `NotYet` while it can only wait."""
         run, copier = self._run, self._copier
         try:
-            while not run.finished:
+            is_over = run.finished is not None
+            while not is_over:
                 self._principal.refresh()
-                wants_more = copier.start()
+                wants_more = copier.start() or self._ahead < _LISTED_AHEAD
                 has_advanced = clock.monotonic() >= self._retry_at and (
                     (wants_more and self._list()) or self._compare()
                 )
                 if not (has_advanced or copier.is_busy):
                     if self._compared[0] == len(run.buckets):
-                        run.finished = clock.now()
+                        is_over = True
+                        self._end()
                     else:
                         copier.rest()
                 copier.wait(is_hurried=has_advanced)
@@ -122,6 +190,25 @@ class Importer:
                 yield not copier.is_busy
         finally:
             copier.close()
+
+    def _end(self) -> None:
+        run = self._run
+        if run.mode == Import.Mode.FOLLOW:
+            began = run.state.pop("began")
+            run.state |= {"synced": began, "last_report": asdict(self._report)}
+        if not self._is_interim:
+            run.finished = clock.now()
+
+    def _queue(self, bucket: BucketView, keys: _Keys) -> None:
+        items = selection.select(self._run, bucket, keys, self._report)
+        if self._is_dry:
+            plan = self._run.state["plan"][bucket.name]
+            plan["versions"] += sum(one.known_tags is None for one in items)
+            plan["bytes"] += sum(one.size for one in items)
+            self._report.compared += sum(len(theirs) for _, theirs, _ in keys)
+        else:
+            selection.save(self._run, bucket, items)
+            self._ahead += len(items)
 
     def _list(self) -> bool:
         """Queue the versions of the next keys. False if all buckets are listed."""
@@ -135,7 +222,7 @@ class Importer:
             else:
                 self._listed = (number, _last_key(step[1]))
                 with transaction.atomic():
-                    self._copier.queue(*step)
+                    self._queue(*step)
                     self._save()
         return True
 
@@ -167,23 +254,51 @@ class Importer:
         return step
 
     def _pass(self, name: str, phase: str, after: str) -> Iterator[tuple[BucketView, _Keys]]:
+        if phase == "compare" and self._is_interim:
+            return
         versioning = settings.read(self._client, "get_bucket_versioning", name).get("Status")
         if (caller := self._principal.caller) is not None:
             check_standing(caller)
+        if self._is_dry:
+            bucket = self._imagined(name, versioning)
+        else:
+            bucket = self._prepared(name, versioning, phase)
+        theirs = versions.listing(self._client, name, after, is_versioned=bool(versioning))
+        keys = inventory.by_key(theirs, inventory.entries(bucket.id, after))
+        is_listed = phase == "copy" or not self._is_dry
+        while is_listed and (step := list(islice(keys, KEYS_PER_STEP))):
+            yield bucket, step
+        if phase == "compare":
+            # Last, so that lifecycle rules remove nothing before it is compared.
+            left_out = list(settings.carry(self._client, bucket, _ACTOR, is_dry=self._is_dry))
+            if versioning and bucket.versioning != versioning:
+                left_out.append(("versioning", f"It is {versioning} at the source, but not here."))
+            if self._run.mode == Import.Mode.FOLLOW:
+                left_out += settings.only_here(self._client, bucket)
+            for setting, reason in left_out:
+                self._report.add("setting", bucket=name, detail=f"{setting}: {reason}")
+
+    def _prepared(self, name: str, versioning: str | None, phase: str) -> BucketView:
         bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)
         if versioning and not bucket.versioning:
             settings.require(bucket, "PutBucketVersioning")
             control.set_versioning(bucket.id, versioning, actor=_ACTOR)
+            bucket = control.get(name)
         if phase == "copy":
             settings.prepare(self._client, bucket, _ACTOR)
-        theirs = versions.listing(self._client, name, after, is_versioned=bool(versioning))
-        keys = inventory.by_key(theirs, inventory.entries(bucket.id, after))
-        while step := list(islice(keys, KEYS_PER_STEP)):
-            yield bucket, step
-        if phase == "compare":
-            # Last, so that lifecycle rules remove nothing before it is compared.
-            for setting, reason in list(settings.carry(self._client, bucket, _ACTOR)):
-                self._report.add("setting", bucket=name, detail=f"{setting}: {reason}")
+        return bucket
+
+    def _imagined(self, name: str, versioning: str | None) -> BucketView:
+        """The bucket as an import would find or create it. Saves nothing."""
+        row = Bucket.objects.filter(name=check_bucket_name(name)).first()
+        is_elsewhere = row is None and directory.listed().filter(name=name).exists()
+        if is_elsewhere or (row is not None and row.tenant_id != self._run.tenant_id):
+            raise BucketAlreadyExists(bucket_name=name)
+        plan = self._run.state.setdefault("plan", {})
+        plan.setdefault(name, {"is_new": row is None, "versions": 0, "bytes": 0})
+        row = row or Bucket(name=name, tenant=self._run.tenant, created=clock.now())
+        row.versioning = row.versioning or versioning or ""
+        return BucketView.of(row)
 
     @contextmanager
     def _reporting(self, phase: str, number: int) -> Iterator[None]:
@@ -229,7 +344,9 @@ class Importer:
         self._run.position = [self._listed[0], "copy", self._listed[1]]
         self._run.comparison = [*self._compared, sorted(self._left_out), self._failures]
         self._run.report = asdict(self._report)
-        self._run.save(force_update=True)
+        # Not `finish_requested`, which another process sets.
+        counters = ("copied_versions", "copied_bytes", "finished")
+        self._run.save(update_fields=["position", "comparison", "report", "state", *counters])
 
 
 def _last_key(keys: _Keys) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
@@ -20,6 +21,7 @@ from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from core.errors import StoreError
+from kms import control as kms
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
 from objects.models import Version
@@ -81,7 +83,9 @@ def prepare(client: Any, bucket: BucketView, actor: str) -> None:
             control.configure(bucket.id, default, actor=actor)
 
 
-def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, str]]:
+def carry(
+    client: Any, bucket: BucketView, actor: str, *, is_dry: bool = False
+) -> Iterator[tuple[str, str]]:
     """Set what the bucket lacks. Yields each setting or element that was not carried, and why."""
     left_out: dict[str, str] = {}
     # Every imported version has an ordinal.
@@ -102,11 +106,15 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                     left_out[name] = "It is public, and the public access block was left out."
                 elif name in ("policy", "lifecycle", "object lock") and own_objects.exists():
                     left_out[name] = "It would also apply to objects that were written here."
+                elif is_dry:
+                    bucket.configuration.check(document)
+                    if isinstance(document, BucketEncryption) and document.key_id is not None:
+                        kms.require_usable(document.key_id, bucket.tenant_id)
                 elif isinstance(document, DefaultRetention):
                     control.set_object_lock(bucket.id, document, actor=actor)
                 else:
                     control.configure(bucket.id, document, actor=actor, is_imported=True)
-            elif bucket.documents[document.KIND] != document.dumps():
+            elif not _is_same(document, bucket.documents[document.KIND]):
                 left_out[name] = "The bucket here has a different one, which was kept."
         except (StoreError, ClientError) as error:
             left_out[name] = reason_of(error)
@@ -119,6 +127,26 @@ def carry(client: Any, bucket: BucketView, actor: str) -> Iterator[tuple[str, st
                 yield name, "This setting is not imported."
         except ClientError as error:
             yield name, str(error)
+
+
+def _is_same(document: Document, stored: str) -> bool:
+    """MinIO lists a policy's actions and resources in another order each time."""
+    if isinstance(document, BucketPolicy):
+        return bool(_sorted(json.loads(document.text)) == _sorted(json.loads(stored)))
+    return document.dumps() == stored
+
+
+def _sorted(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _sorted(value[name]) for name in sorted(value)}
+    return sorted(map(_sorted, value), key=repr) if isinstance(value, list) else value
+
+
+def only_here(client: Any, bucket: BucketView) -> Iterator[tuple[str, str]]:
+    """An earlier import may have carried a policy or rules that the source has dropped since."""
+    for name in ("policy", "lifecycle"):
+        if name in bucket.documents and not read(client, _READ_BY[name], bucket.name):
+            yield name, "The source has none, but the bucket here has one, which was kept."
 
 
 def _convert(

@@ -6,25 +6,27 @@ import hashlib
 import re
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby, islice
 from typing import Any
 from uuid import UUID
 
+from botocore.exceptions import ClientError
+
 from buckets.values import BucketView
 from core.db.pools import MISC
 from core.errors import IncompleteBody
 from core.io.streams import EMPTY
-from objects.access.parameters import Parameters
-from objects.engine.amending import amend
 from objects.store import Store
-from objects.values.validation import STORED_HEADERS, object_tags
-from replication import inventory, permissions, receive
+from objects.values.lock_state import Lock
+from objects.values.validation import STORED_HEADERS
+from replication import inventory, receive
 from replication.destination_access import Writer
 from replication.errors import Refused
+from replication.importing.updates import Attributes, ImportedCopy, attributes
 from replication.manifest import Encryption, Manifest, ObjectLock, Piece
-from replication.permissions import INTERNAL, Permission, unless_denied
+from replication.permissions import INTERNAL
 from replication.principal import Principal
 from replication.pump import piece_bytes, size_class
 from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient, error_code
@@ -32,6 +34,10 @@ from replication.staging import Staging
 
 _META = "x-amz-meta-"
 _IS_HERE = "SELECT true FROM version WHERE id = %s"
+
+
+class ChangedAtSource(Refused):
+    """The source no longer has what it listed. Another pass settles that."""
 
 
 @dataclass
@@ -46,6 +52,11 @@ class RemoteVersion:
     ordinal: int = 0
     # The time that it gets here, if that is not `modified`.
     placed_at: datetime | None = None
+    # Its tags and lock at the source, as an earlier pass read them.
+    known: Attributes | None = None
+    # For a version that the source no longer lists: its id here, and that of its replacement.
+    gone: UUID | None = None
+    successor: UUID | None = None
 
     def identity(self, bucket: BucketView) -> UUID:
         """Its id here: the same in every run, and starting with its time as our own ids do."""
@@ -126,24 +137,36 @@ class Copy:
         if version.version_id:
             self._where["VersionId"] = version.version_id
 
+        # What the source has, once a step has finished.
+        self.attributes = attributes({}, Lock())
+
     async def step(self, known_tags: dict[str, str] | None) -> bool:
         """Copy the version, or the next piece of a large one. Returns whether it is finished.
 
-        If it is here already, with `known_tags`, only changed tags are copied.
+        If it is here already, with `known_tags`, only changes of its tags and lock are copied.
         """
         store, version, manifest = self._store, self._version, self._manifest()
-        writer = await self._writer()
+        if version.gone is not None:
+            await self._remove(version.gone)
+            return True
         if version.is_marker:
-            await receive.commit(store, writer, version.key, manifest, EMPTY)
+            if known_tags is None:
+                await receive.commit(store, await self._writer(), version.key, manifest, EMPTY)
             return True
         manifest.tags = await _tags(self._client, self._where)
-        if known_tags is None:
-            # A worker may have been killed between the last piece and its record.
-            if size_class(version.size) == "large" and await self._is_here(manifest):
-                return True
-            return await self._download(writer, manifest)
-        if known_tags != manifest.tags:
-            await self._retag(manifest)
+        # A worker may have been killed between a commit and its record.
+        is_here = known_tags is not None or await self._is_here(manifest.identity)
+        if not is_here:
+            if not await self._download(await self._writer(), manifest):
+                return False
+        elif self._bucket.object_lock:
+            manifest.lock = _lock(await self._client.acall("head_object", **self._where))
+        lock = manifest.lock or ObjectLock()
+        self.attributes = attributes(
+            manifest.tags, Lock(lock.lock_mode, lock.lock_until, lock.lock_hold)
+        )
+        if is_here and self.attributes != version.known:
+            await self._copy_here(manifest.identity).update(self.attributes)
         return True
 
     async def abandon(self) -> None:
@@ -169,25 +192,32 @@ class Copy:
         found = await self._principal.look_up(self._store, self._bucket)
         return Writer(found, INTERNAL, is_import=True)
 
-    async def _retag(self, manifest: Manifest) -> None:
-        store, key, tags = self._store, self._version.key, manifest.tags
-        wanted = [
-            Permission("s3:PutObjectVersionTagging"),
-            *unless_denied("s3:PutObjectTagging", "s3:ReplicateTags"),
-        ]
-        for wire_id in (manifest.identity.hex, "null"):
-            found = await self._principal.look_up(store, self._bucket, key, wire_id)
-            if (old := found.version) is not None and old.id == manifest.identity:
-                given = Parameters(version_id=wire_id, tags=tags)
-                needed = [
-                    replace(one, operation="PutObjectTagging", parameters=given, version=old)
-                    for one in wanted
-                ]
-                permissions.require(found, INTERNAL, key, needed)
-                await amend(store, found, key, {"tags": object_tags(tags.items())})
+    def _copy_here(self, identity: UUID) -> ImportedCopy:
+        key, known = self._version.key, self._version.known
+        return ImportedCopy(self._store, self._principal, self._bucket, key, identity, known)
 
-    async def _is_here(self, manifest: Manifest) -> bool:
-        return bool(await self._store.lanes.fetch(MISC, _IS_HERE, (manifest.identity,)))
+    async def _remove(self, identity: UUID) -> None:
+        """A listing may omit what the source cannot read just now, so it is asked again."""
+        if (successor := self._version.successor) is not None:
+            if not await self._is_here(successor):
+                raise ChangedAtSource("Its replacement is not here yet, so it was kept.")
+        else:
+            try:
+                await self._client.acall("head_object", **self._where)
+                status = 200
+            except ClientError as error:
+                # 405 is a delete marker.
+                if (status := error.response["ResponseMetadata"]["HTTPStatusCode"]) not in (
+                    404,
+                    405,
+                ):
+                    raise
+            if status != 404:
+                raise ChangedAtSource("The source has it but did not list it, so it was kept.")
+        await self._copy_here(identity).remove()
+
+    async def _is_here(self, identity: UUID) -> bool:
+        return bool(await self._store.lanes.fetch(MISC, _IS_HERE, (identity,)))
 
     async def _staging(self, writer: Writer, manifest: Manifest) -> Staging:
         manifest.piece = Piece(size=piece_bytes(manifest.size))
@@ -212,7 +242,9 @@ class Copy:
                     raise BadAnswer(f"The source sent the wrong range, {response['ContentRange']}.")
                 # A source that ignores If-Match would mix the ranges of two objects.
                 if response.get("ETag", version.etag).removeprefix("W/").strip('"') != version.etag:
-                    raise Refused("The object was replaced at the source while it was copied.")
+                    raise ChangedAtSource(
+                        "The object was replaced at the source while it was copied."
+                    )
                 content = _Download(self._client, stream, len(part))
                 return (await staging.add(manifest, content, md5=md5)).is_complete
             manifest.piece = None  # a source may ignore the range

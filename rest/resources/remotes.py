@@ -39,13 +39,27 @@ class RemoteSerializer(RemoteChangeSerializer):
         return remotes.describe(instance)
 
 
-class NewImportSerializer(Shape):
+class ImportSourceSerializer(Shape):
     remote = serializers.CharField()
     buckets = serializers.ListField(child=serializers.CharField(), default=list, max_length=1000)
     tenant = serializers.CharField(default=None, allow_null=True)
 
 
-class ImportSerializer(NewImportSerializer):
+class NewImportSerializer(ImportSourceSerializer):
+    dry_run = serializers.BooleanField(default=False, help_text="Only report; change nothing.")
+    follow = serializers.BooleanField(default=False, help_text="Keep up with the source.")
+    finish = serializers.BooleanField(default=False, help_text="End `follow` with a last pass.")
+
+
+class ImportSerializer(ImportSourceSerializer):
+    mode = serializers.CharField(help_text="copy, dry_run or follow")
+    pending_bytes = serializers.IntegerField(help_text="Listed, and not yet copied.")
+    plan = serializers.ListField(child=serializers.DictField(), help_text="Of a dry run.")
+    synced_at = serializers.DateTimeField(
+        allow_null=True, help_text="Start of the last whole pass."
+    )
+    behind_s = serializers.FloatField(allow_null=True)
+    finish_requested = serializers.DateTimeField(allow_null=True)
     id = serializers.UUIDField()
     copied_versions = serializers.IntegerField()
     copied_bytes = serializers.IntegerField()
@@ -111,7 +125,8 @@ class ImportListView(ApiView):
     def post(self, request: Request) -> Response:
         """Start importing the given buckets of a remote, or all of them."""
         given = self.body(NewImportSerializer)
+        modes = {name: given[name] for name in ("dry_run", "follow", "finish")}
         run, _ = importing.start(
-            given["remote"], given["buckets"], given["tenant"], self.identity.actor
+            given["remote"], given["buckets"], given["tenant"], self.identity.actor, **modes
         )
         return Response(importing.describe(run), status=202)

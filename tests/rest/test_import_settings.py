@@ -47,3 +47,23 @@ def test_imported_rules_do_not_expire_objects_that_were_written_here(api, bucket
     api.put(f"buckets/{bucket}/objects/own", b"x", expect=200)
     assert list(dict(settings.carry(Source(), control.get(bucket), "import"))) == ["lifecycle"]
     assert "lifecycle" not in control.get(bucket).documents
+
+
+def test_a_policy_in_another_order_is_the_same_policy(bucket):
+    def source(actions):
+        statement = {"Effect": "Allow", "Principal": "*", "Action": actions}
+        statement["Resource"] = f"arn:aws:s3:::{bucket}/*"
+        policy = {"Policy": json.dumps({"Version": "2012-10-17", "Statement": [statement]})}
+
+        class Source:
+            def __getattr__(self, operation):
+                return lambda **_: (
+                    {"ResponseMetadata": {}} | (policy if "policy" in operation else {})
+                )
+
+        return Source()
+
+    actions = ["s3:GetObject", "s3:PutObject"]
+    for order in (actions, actions[::-1]):
+        assert list(settings.carry(source(order), control.get(bucket), "import")) == []
+    assert "policy" in control.get(bucket).documents

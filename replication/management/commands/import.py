@@ -8,8 +8,8 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from core.errors import StoreError
 from core.wording import counted
-from jobs.progress_bar import wait_with_progress
-from objstore_django.commands import ACTOR
+from objstore_django.commands import ACTOR, table
+from replication.importing import progress
 from replication.importing.run import describe, start
 from replication.report_text import DIFFERS, differs, report_text
 
@@ -29,20 +29,35 @@ class Command(BaseCommand):
             default=True,
             help="Wait for the comparison (the default).",
         )
+        modes = parser.add_mutually_exclusive_group()
+        for flag, text in (
+            ("--dry-run", "List what would be copied and what cannot be carried; change nothing."),
+            ("--follow", "Keep up with the source, deletes included, until --finish."),
+            ("--finish", "End --follow with a last pass. Stop writes to the source first."),
+        ):
+            modes.add_argument(flag, action="store_true", help=text)
         parser.add_argument("--json", action="store_true", help="Print JSON.")
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
-            run, job = start(options["remote"], options["buckets"], options["tenant"], ACTOR)
+            modes = {name: options[name] for name in ("dry_run", "follow", "finish")}
+            run, job = start(
+                options["remote"], options["buckets"], options["tenant"], ACTOR, **modes
+            )
             self.stderr.write(f"Started job {job.id}. It continues if you stop waiting.", str)
             if options["wait"]:
-                wait_with_progress(job)
+                progress.wait(run, job)
         except StoreError as error:
             raise CommandError(error.message) from error
         run.refresh_from_db()
         result = describe(run)
         if options["json"]:
             self.stdout.write(json.dumps(result, default=str, indent=2))
+        elif options["wait"] and options["dry_run"]:
+            self.stdout.write(
+                f"Nothing was changed. An import would copy:\n{table(result['plan'])}"
+            )
+            self.stdout.write(report_text(result))
         elif options["wait"]:
             self.stdout.write(
                 f"Copied {counted(run.copied_versions, 'version')}, {run.copied_bytes:,} bytes."
