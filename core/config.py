@@ -257,6 +257,7 @@ class Backups:
 class Events:
     """Bucket notifications."""
     retry_s: float = setting("259200", "How long an event is retried before it becomes a dead letter.", kind=text.positive_number)
+    listeners: int = setting("256", "Clients such as `mc watch` that may listen on one gateway worker. One tenant's buckets can have half of them.", kind=text.positive)
     dead_letter_s: float = setting("1209600", "How long a dead letter is kept.", kind=text.positive_number)
 
 

@@ -28,6 +28,7 @@ from objects.metadata.found import Found, Question
 from objects.metadata.identities import buckets, callers
 from objects.metadata.lookup import Lookups
 from objects.rate_limits.limiter import RateLimiter
+from objects.read_events import ReadEvents
 from objects.read_tracker import ReadTracker
 from objects.recent import Recent
 from objects.segments import Segments
@@ -50,7 +51,8 @@ class Store:
 
     __slots__ = (
         "_asking", "_control", "_threads", "access_logs", "commits", "config", "intake",
-        "keyring", "lanes", "limiter", "lookups", "reads", "recent", "segments", "select_workers",
+        "keyring", "lanes", "limiter", "lookups", "read_events", "reads", "recent", "segments",
+        "select_workers",
     )  # fmt: skip
 
     def __init__(self, config: Config, lanes: Lanes, segments: Segments) -> None:
@@ -74,6 +76,7 @@ class Store:
         self.keyring = Keyring(lanes, config.kms.timeout_s)
         self.limiter = RateLimiter(config)
         self.reads = ReadTracker(lanes)
+        self.read_events = ReadEvents(config.redis.url, self.control)
         self.recent = Recent(config.caches.bodies)
         self.select_workers = WorkerPool(config.select)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
@@ -102,6 +105,7 @@ class Store:
         await self.select_workers.close()
         await self.access_logs.flush()
         await self.reads.close()
+        await self.read_events.close()
         await self.commits.drain()
         await self.lookups.drain()
         await self.limiter.close()

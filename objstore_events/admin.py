@@ -15,7 +15,7 @@ from objstore_events.models import Checkpoint, Delivery, EventTarget, SavedDeliv
 class EventTargetAdmin(ReadOnlyAdmin):
     """Targets are registered with `objstore events add` or through the REST API."""
 
-    list_display = fields = ("name", "kind", "arn", "tenant", "address", "last_error")
+    list_display = fields = ("name", "kind", "format", "arn", "tenant", "address", "last_error")
     search_fields = ("name", "address")
 
 

@@ -90,6 +90,7 @@ def status(target: EventTarget) -> dict[str, object]:
     return {
         "name": target.name,
         "kind": target.kind,
+        "format": target.format,
         "arn": target.arn,
         "tenant": target.tenant.name if target.tenant else None,
         "address": target.address,

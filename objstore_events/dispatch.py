@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Generator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from datetime import timedelta
+from typing import Any
 
 from django.db.models import Q
 from django.db.models.functions import Now
 
 from core import clock
 from core.observability import metrics
-from objstore_events import delivery
+from objstore_events import delivery, minio_records
 from objstore_events.models import Delivery, EventTarget
 from objstore_events.senders import Send, SendFailed
 
@@ -45,6 +46,14 @@ def send_due(target: EventTarget, send: Send) -> Generator[int, None, None]:
                     raise dispatcher.outage
         finally:
             dispatcher.finish()
+
+
+def _message(event: Delivery) -> dict[str, Any]:
+    record = event.record
+    if record.get("eventSource") != minio_records.SOURCE:
+        return {"Records": [record]}
+    key = f"{event.bucket}/{event.key}"
+    return {"EventName": record["eventName"], "Key": key, "Records": [record]}
 
 
 class _Dispatcher:
@@ -115,7 +124,7 @@ class _Dispatcher:
     def _start(self, event: Delivery) -> bool:
         """Whether the event has been delivered already, so that its key's next one may follow."""
         is_prompt = not self._in_flight
-        sending = self._threads.submit(self._send, {"Records": [event.record]})
+        sending = self._threads.submit(self._send, _message(event))
         self._in_flight[sending] = event
         wait([sending], OVERTAKE_AFTER_S if is_prompt else _OVERTAKE_AGAIN_AFTER_S)
         self._collect(timeout_s=0)

@@ -12,14 +12,14 @@ from uuid import UUID
 
 from django.db import transaction
 
-from buckets.configuration.notifications import Notifications
+from buckets.configuration.notifications import MINIO_EVENTS, NotificationRule, Notifications
 from buckets.models import BucketDocument
 from core.errors import ResyncRequired
 from jobs.models import FeedCursor
 from journal import feed
 from journal.changes import Change, ObjectChange, RowChange
 from objstore_django import statements
-from objstore_events import records
+from objstore_events import minio_records, records
 from objstore_events.models import Delivery, EventTarget, Subscription
 from tenants import audit
 
@@ -33,6 +33,7 @@ class Recipient(NamedTuple):
 
     target_id: UUID
     owner: str | None
+    format: str = EventTarget.Format.S3
 
 
 def start() -> None:
@@ -47,8 +48,7 @@ def start() -> None:
 def queue_batch() -> tuple[int, bool]:
     """Queue the events of the next changes: how many, and whether more changes wait."""
     lock()
-    rows = EventTarget.objects.values_list("name", "id", "tenant__canonical_id")
-    targets = {name: Recipient(target_id, owner) for name, target_id, owner in rows}
+    targets = recipients()
     if not targets:
         FeedCursor.objects.filter(name=CONSUMER).delete()
         return 0, False
@@ -60,6 +60,12 @@ def queue_batch() -> tuple[int, bool]:
     queued = Delivery.objects.bulk_create(_deliveries(batch.changes, targets), batch_size=1000)
     feed.acknowledge(batch)
     return len(queued), batch.has_more
+
+
+def recipients() -> dict[str, Recipient]:
+    """All targets, by name."""
+    rows = EventTarget.objects.values_list("name", "id", "tenant__canonical_id", "format")
+    return {name: Recipient(*rest) for name, *rest in rows}
 
 
 def _deliveries(changes: list[Change], targets: dict[str, Recipient]) -> Iterator[Delivery]:
@@ -80,16 +86,31 @@ def of_change(
     change: ObjectChange, rules: Notifications, targets: dict[str, Recipient]
 ) -> Iterator[Delivery]:
     """The unsaved deliveries that the rules ask for."""
-    event = records.event_name(change)
     for rule in rules.rules:
         target = targets.get(rule.target)
         if target is None or target.owner not in (None, rules.owner):
             continue  # removed by force, or given to another tenant
-        if event and rule.matches(event, change.key):
-            record = records.record(change, event, rules.bucket, rules.owner, rule.id)
+        is_minio = target.format == EventTarget.Format.MINIO
+        if event := _selected_event(change, rule, is_minio):
+            make = minio_records.record if is_minio else records.record
+            record = make(change, event, rules.bucket, rules.owner, rule.id)
             yield Delivery(
                 target_id=target.target_id, bucket=rules.bucket, key=change.key, record=record
             )
+
+
+def _selected_event(change: ObjectChange, rule: NotificationRule, is_minio: bool) -> str | None:
+    """The name under which the rule sends the change, if it does."""
+    of_s3, of_minio = records.event_name(change), minio_records.event_name(change)
+    if of_s3 and rule.matches(of_s3, change.key):
+        return of_minio if is_minio else of_s3
+    if of_minio and rule.matches(of_minio, change.key):
+        # For a target in S3's format, the patterns that S3 has keep S3's meaning.
+        is_named = of_minio in MINIO_EVENTS and (
+            of_minio in rule.events or of_minio.startswith("s3:ObjectTransition:")
+        )
+        return of_minio if is_minio or is_named else None
+    return None
 
 
 def _follow_rules(change: RowChange, known: dict[UUID, Notifications]) -> None:

@@ -17,9 +17,14 @@ class EventTarget(models.Model):
         REDIS = "redis"
         CELERY = "celery"
 
+    class Format(models.TextChoices):
+        S3 = "s3", "S3"
+        MINIO = "minio", "MinIO"
+
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     name = models.TextField(unique=True)
     kind = models.TextField(choices=Kind.choices)
+    format = models.TextField(choices=Format.choices, default="s3", db_default="s3")
     tenant = models.ForeignKey(
         Tenant, null=True, blank=True, on_delete=models.PROTECT, help_text="Empty for all tenants."
     )

@@ -12,6 +12,8 @@ from core.request_context import RequestContext
 from journal.changes import ObjectChange
 
 KINDS = ("put", "complete", "marker", "delete", "amend", "move")
+# The kind of a read, which is described like a change but is not in the feed.
+READ = "read"
 
 _CREATED_BY = {"CopyObject": "Copy", "PostObject": "Post", "UpdateObject": "Copy"}
 _MOVES = {
@@ -37,6 +39,8 @@ def event_name(change: ObjectChange) -> str | None:
             return f"s3:{removal}:DeleteMarkerCreated"
         case "delete", _:
             return f"s3:{removal}:Delete"
+        case "read", _:
+            return f"s3:ObjectAccessed:{change.body['event']}"
         case "move", _:
             return _MOVES.get(change.body["event"])
         case "amend", {"tags": tags}:
@@ -46,15 +50,22 @@ def event_name(change: ObjectChange) -> str | None:
     return None
 
 
-def record(
-    change: ObjectChange, event: str, bucket: str, owner: str, rule: str = ""
-) -> dict[str, Any]:
-    context, body = change.context or _UNKNOWN, change.body
-    subject = {"key": quote_plus(change.key, safe="/"), "sequencer": f"{change.seq:016X}"}
+def describe_object(change: ObjectChange) -> dict[str, Any]:
+    body = change.body
+    subject: dict[str, Any] = {"key": quote_plus(change.key, safe="/")}
+    if change.kind != READ:
+        subject["sequencer"] = f"{change.seq:016X}"
     if body.get("etag"):
         subject |= {"size": body["size"], "eTag": body["etag"]}
     if change.version_id and not body.get("is_null"):
         subject["versionId"] = change.version_id.hex
+    return subject
+
+
+def record(
+    change: ObjectChange, event: str, bucket: str, owner: str, rule: str = ""
+) -> dict[str, Any]:
+    context, body = change.context or _UNKNOWN, change.body
     time = change.at.astimezone(UTC).isoformat(timespec="milliseconds")
     details = {}
     if body.get("event") == "archived":
@@ -77,7 +88,7 @@ def record(
                 "ownerIdentity": {"principalId": owner},
                 "arn": f"arn:aws:s3:::{bucket}",
             },
-            "object": subject,
+            "object": describe_object(change),
         },
         **details,
     }

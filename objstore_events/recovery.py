@@ -21,7 +21,7 @@ from objstore_events import fan_out, records
 from objstore_events.fan_out import Recipient
 
 _TARGETS = """
-    SELECT e.name, e.id, t.canonical_id, e.created
+    SELECT e.name, e.id, t.canonical_id, e.format, e.created
       FROM event_target e LEFT JOIN tenant t ON t.id = e.tenant_id ORDER BY e.name
 """
 _RESTORE = """
@@ -71,11 +71,11 @@ def restore_queue(connection: Connection, history: History, report: Report) -> N
         report.events_lost = [
             f"{name}: any that were still undelivered, of changes {since}until"
             f" {snapshot_at.isoformat()}"
-            for name, _, _, created in targets
+            for name, *_, created in targets
             if created < snapshot_at
         ]
     connection.execute(_RESTORE)
-    recipients = {name: Recipient(target_id, owner) for name, target_id, owner, _ in targets}
+    recipients = {name: Recipient(*rest) for name, *rest, _ in targets}
     made = _events_after(connection, Place(*position), recipients)
     while batch := list(islice(made, 1000)):
         connection.cursor().executemany(_QUEUE, batch)

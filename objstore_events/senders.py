@@ -36,10 +36,11 @@ Send = Callable[[dict[str, Any]], None]
 
 @dataclass(frozen=True, kw_only=True)
 class Destination:
-    """`secret` is for webhooks, `stream` for Redis, and `task` and `queue` are for Celery."""
+    """`secret` and `token` are for webhooks, `stream` for Redis, `task` and `queue` for Celery."""
 
     url: str = field(repr=False)
     secret: str = field(default="", repr=False)
+    token: str = field(default="", repr=False)
     stream: str = "objstore:events"
     task: str = ""
     queue: str = "celery"
@@ -73,6 +74,9 @@ def _bounded(name: str, send: Send, *, is_outage: bool) -> Send:
 def _webhook(name: str, destination: Destination) -> Iterator[Send]:
     url = urllib3.util.parse_url(destination.url)
     common = urllib3.make_headers(user_agent="objstore", basic_auth=url.auth and unquote(url.auth))
+    if token := destination.token:
+        # As in MinIO, a token of two words brings its own scheme.
+        common["authorization"] = token if " " in token else f"Bearer {token}"
 
     def send(message: dict[str, Any]) -> None:
         body, now = orjson.dumps(message), str(int(clock.timestamp()))

@@ -51,6 +51,7 @@ def add(
     destination: Destination,
     *,
     tenant: str | None = None,
+    format: str | None = None,
     update: bool = False,
     actor: str,
 ) -> tuple[EventTarget, str]:
@@ -62,12 +63,18 @@ def add(
         raise InvalidArgument("A target's name has 1 to 64 letters, digits and characters from ._-")
     target = find(name) if update else EventTarget(name=name)
     target.kind, target.address = kind, _checked_host(kind, destination)
+    if format is not None and format not in EventTarget.Format.values:
+        raise InvalidArgument(f"The format is one of {', '.join(EventTarget.Format.values)}.")
+    target.format = format or target.format
     if tenant:
         target.tenant = accounts.find_tenant(tenant)
     if kind == "webhook" and not destination.secret:
         kept = _destination(target).secret if update else ""
         destination = replace(destination, secret=kept or secrets.token_urlsafe(32))
-    target.secret = keyring().seal(json.dumps(asdict(destination)), _binding(target))
+    sealed = asdict(destination)
+    if not destination.token:
+        del sealed["token"]  # workers of the previous release do not know the field
+    target.secret = keyring().seal(json.dumps(sealed), _binding(target))
     try:
         with transaction.atomic():
             fan_out.start()
@@ -177,6 +184,9 @@ def _checked_host(kind: str, destination: Destination) -> str:
     scheme = destination.url.partition("://")[0]
     if scheme not in _SCHEMES[kind]:
         raise InvalidArgument(f"The URL must start with {'://, '.join(_SCHEMES[kind])}://.")
+    token = destination.token
+    if token and not (kind == "webhook" and token.isascii() and token.isprintable()):
+        raise InvalidArgument("Only a webhook has a token, which is printable ASCII.")
     if kind == "celery" and not destination.task:
         raise InvalidArgument("A Celery target needs the name of a task.")
     try:

@@ -60,6 +60,7 @@ INSTALLED_APPS = [
 
 POSTGRES_INSTALLATION = "objstore_site.backups.installation.LocalInstallation"
 CLUSTER_MEMBERS = "objstore_site.ha.overview.current"
+QUEUE_READ_EVENTS = "objstore_events.reads.queue"
 NAMESPACE_DIRECTORY = "objstore_namespace.directory.claims"
 NAMESPACE_OBJECTS = "objstore_namespace.remote_objects"
 COMMAND_RUNNER = "objstore_namespace.commands.run"

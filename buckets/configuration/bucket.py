@@ -17,6 +17,7 @@ from buckets.configuration.acl import PRIVATE, Acl
 from buckets.configuration.container import ContainerAcl
 from buckets.configuration.document import Document
 from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.configuration.notifications import Notifications
 from buckets.storage_classes import BUILT_IN, Classes, check_transitions
 from core.errors import (
     AccessControlListNotSupported,
@@ -64,6 +65,11 @@ class BucketConfiguration:
     @cached_property
     def container_acl(self) -> ContainerAcl | None:
         return self.get(ContainerAcl)
+
+    @cached_property
+    def notifies_reads(self) -> bool:
+        rules = self.get(Notifications)
+        return rules is not None and rules.has_read_events
 
     @property
     def ignores_referrers(self) -> bool:

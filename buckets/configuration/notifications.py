@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import asdict, dataclass
 from typing import Self
 from urllib.parse import unquote_plus
 from uuid import uuid4
 
 from buckets.configuration.document import Document, is_xml_text
-from core.errors import InvalidArgument
+from core.errors import InvalidArgument, OperationNotImplemented
 
 MAX_RULES = 100
 EVENTS = (
@@ -32,13 +32,44 @@ EVENTS = (
     "s3:ObjectTagging:Delete",
     "s3:ObjectAcl:Put",
 )
-PATTERNS = sorted(
-    {*EVENTS, *(f"{event.rpartition(':')[0]}:*" for event in EVENTS if event.count(":") > 1)}
+READ_EVENTS = (
+    "s3:ObjectAccessed:Get",
+    "s3:ObjectAccessed:Head",
+    "s3:ObjectAccessed:Attributes",
+    "s3:ObjectAccessed:GetRetention",
+    "s3:ObjectAccessed:GetLegalHold",
 )
+# MinIO's names for changes that S3 names differently, or not at all.
+MINIO_EVENTS = (
+    "s3:ObjectCreated:PutTagging",
+    "s3:ObjectCreated:DeleteTagging",
+    "s3:ObjectCreated:PutRetention",
+    "s3:ObjectCreated:PutLegalHold",
+    "s3:ObjectTransition:Complete",
+)
+_ALL = (*EVENTS, *READ_EVENTS, *MINIO_EVENTS)
+PATTERNS = sorted(
+    {*_ALL, *(f"{event.rpartition(':')[0]}:*" for event in _ALL if event.count(":") > 1)}
+)
+_NOT_SENT = ("s3:Replication:", "s3:Scanner:", "s3:ObjectTransition:Failed")
 
 _ARN = re.compile(
     r"arn:(aws|objstore):(sqs|sns|lambda):[\w-]{0,64}:\d{0,12}:(function:)?[\w.-]{1,64}", re.ASCII
 )
+_MINIO_ARN = re.compile(r"arn:minio:sqs:[\w-]{0,64}:([\w.-]{1,64}):[a-z]{1,32}", re.ASCII)
+
+
+def check_events(events: Sequence[str]) -> None:
+    """Refuse a list of event names and patterns unless all of them can be sent."""
+    for event in events:
+        if event.startswith(_NOT_SENT):
+            raise OperationNotImplemented(f"The event {event:.64} is not implemented.")
+    if not 1 <= len(events) <= len(PATTERNS) or not set(events).issubset(PATTERNS):
+        raise InvalidArgument(f"A rule needs one or more of these events: {', '.join(PATTERNS)}.")
+
+
+def is_selected(event: str, patterns: Container[str]) -> bool:
+    return event in patterns or f"{event.rpartition(':')[0]}:*" in patterns
 
 
 def target_arn(name: str) -> str:
@@ -47,7 +78,7 @@ def target_arn(name: str) -> str:
 
 @dataclass(frozen=True, kw_only=True)
 class NotificationRule:
-    """The last part of `arn` is the name of a registered target."""
+    """The last part of `arn` names a registered target. In MinIO's form, a type follows it."""
 
     arn: str
     events: Sequence[str]
@@ -59,12 +90,9 @@ class NotificationRule:
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "id", self.id or uuid4().hex)
-        if not _ARN.fullmatch(self.arn):
+        if not (_ARN.fullmatch(self.arn) or _MINIO_ARN.fullmatch(self.arn)):
             raise InvalidArgument(f"A target's ARN is {target_arn('NAME')}.")
-        if not 1 <= len(self.events) <= len(PATTERNS) or not set(self.events).issubset(PATTERNS):
-            raise InvalidArgument(
-                f"A rule needs one or more of these events: {', '.join(PATTERNS)}."
-            )
+        check_events(self.events)
         for text in (self.id, self.prefix, self.suffix):
             if len(text) > 1024 or not is_xml_text(text):
                 raise InvalidArgument(
@@ -73,11 +101,12 @@ class NotificationRule:
 
     @property
     def target(self) -> str:
-        return self.arn.rpartition(":")[2]
+        of_minio = _MINIO_ARN.fullmatch(self.arn)
+        return of_minio[1] if of_minio else self.arn.rpartition(":")[2]
 
     def matches(self, event: str, key: str) -> bool:
         return (
-            (event in self.events or f"{event.rpartition(':')[0]}:*" in self.events)
+            is_selected(event, self.events)
             and key.startswith(_spellings(self.prefix))
             and key.endswith(_spellings(self.suffix))
         )
@@ -105,6 +134,10 @@ class Notifications(Document):
             raise InvalidArgument(f"A bucket has at most {MAX_RULES} notification rules.")
         if len({rule.id for rule in self.rules}) < len(self.rules):
             raise InvalidArgument("Rule ids must be unique.")
+
+    @property
+    def has_read_events(self) -> bool:
+        return any(is_selected(event, rule.events) for rule in self.rules for event in READ_EVENTS)
 
     def dumps(self) -> str:
         return json.dumps(asdict(self))

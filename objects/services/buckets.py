@@ -79,7 +79,7 @@ async def create(
         documents.append(OwnershipControls(wanted.ownership))
     if wanted.tags:
         documents.append(BucketTags(dict(wanted.tags)))
-    if wanted.location not in (None, config().s3.region):
+    if wanted.location not in (None, config().s3.region) and not config().s3.any_region:
         raise InvalidLocationConstraint(regions_sentence(), location_constraint=wanted.location)
     if wanted.storage_policy or wanted.ack:
         _require_operator(who)

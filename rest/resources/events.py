@@ -32,6 +32,8 @@ class DestinationSerializer(Shape):
     url = serializers.CharField(max_length=2048)
     tenant = serializers.CharField(default=None, allow_null=True, help_text="Default: all tenants.")
     secret = Text(required=False, max_length=256, help_text="Of a webhook; generated if omitted.")
+    token = serializers.CharField(required=False, max_length=4096, help_text="Of a webhook.")
+    format = serializers.ChoiceField(EventTarget.Format.values, required=False)
     stream = serializers.CharField(required=False, max_length=256)
     task = serializers.CharField(required=False, max_length=256)
     queue = serializers.CharField(required=False, max_length=256)
@@ -44,6 +46,7 @@ class NewEventTargetSerializer(DestinationSerializer):
 class EventTargetSerializer(Shape):
     name = Text()
     kind = Text()
+    format = Text()
     arn = Text()
     tenant = Text(allow_null=True)
     address = Text()
@@ -95,8 +98,9 @@ class EventPageSerializer(Shape):
 
 def _save(name: str, given: Json, actor: str, *, update: bool) -> Json:
     kind, tenant = given.pop("kind"), given.pop("tenant")
+    style = given.pop("format", None)
     target, secret = targets.add(
-        name, kind, Destination(**given), tenant=tenant, update=update, actor=actor
+        name, kind, Destination(**given), tenant=tenant, format=style, update=update, actor=actor
     )
     saved = delivery.status(target) | {"secret": secret or None}
     warning = targets.sharing_warning(target)
@@ -130,8 +134,8 @@ class EventTargetView(ApiView):
 
     @extend_schema(request=DestinationSerializer, responses=EventTargetSerializer)
     def put(self, request: Request, name: str) -> Response:
-        """Redefine a target. It keeps its queue, and its tenant and secret unless they are
-        given."""
+        """Redefine a target. It keeps its queue, and its tenant, format and secret unless they
+        are given."""
         return Response(
             _save(name, self.body(DestinationSerializer), self.identity.actor, update=True)
         )

@@ -65,7 +65,9 @@ class FormSignature:
         if is_v2:
             return cls(fields["awsaccesskeyid"], fields["signature"], fields["policy"], None, token)
         parts = _CREDENTIAL.fullmatch(fields["x-amz-credential"])
-        if parts is None or not (parts[3] == settings.region or has_region(parts[3])):
+        if parts is None or not (
+            settings.any_region or parts[3] == settings.region or has_region(parts[3])
+        ):
             raise InvalidArgument(
                 f"Expected KEY/YYYYMMDD/{settings.region}/s3/aws4_request.",
                 argument_name="x-amz-credential",

@@ -22,6 +22,8 @@ async def page(call: Call, store: Store, readable: Readable) -> Reply:
     headers = _content_headers(readable, version)
     if call.method != "HEAD":
         await readable.count_read(store)
+    event = "Head" if call.method == "HEAD" else "Get"
+    store.read_events.record(event, readable.bucket, readable.key, version)
     is_html = headers["content-type"].lower().startswith("text/html")
     if "cache-control" in version.headers or "expires" not in version.headers:
         default = "no-cache" if is_html else f"max-age={store.config.websites.max_age_s:.0f}"

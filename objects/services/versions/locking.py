@@ -22,6 +22,7 @@ async def get_retention(
     """A lock without a mode stands for no retention."""
     parameters = Parameters(version_id=version_id)
     selected = await _authorize(store, who, "GetObjectRetention", bucket, key, parameters)
+    store.read_events.record("GetRetention", selected.bucket, key, selected.version)
     return selected.version.lock._replace(hold=None)
 
 
@@ -31,6 +32,7 @@ async def get_legal_hold(
     """None if a hold was never placed or removed."""
     parameters = Parameters(version_id=version_id)
     selected = await _authorize(store, who, "GetObjectLegalHold", bucket, key, parameters)
+    store.read_events.record("GetLegalHold", selected.bucket, key, selected.version)
     return selected.version.lock.hold
 
 

@@ -28,6 +28,12 @@ from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
 
 _READS = ("GetObject", "SelectObjectContent")
+_EVENTS = {
+    "GetObject": "Get",
+    "HeadObject": "Head",
+    "GetObjectAttributes": "Attributes",
+    "SelectObjectContent": "Get",
+}
 
 
 class Readable:
@@ -174,7 +180,7 @@ async def find(
     `operation` may also be HeadObject, GetObjectAttributes or SelectObjectContent. A GetObject or
     SelectObjectContent counts as an access, unless `is_access` says that it serves a HEAD.
     """
-    assert operation in ("GetObject", "HeadObject", "GetObjectAttributes", "SelectObjectContent")
+    event = _EVENTS[operation] if is_access else "Head"
     parameters = NO_PARAMETERS if version_id is None else Parameters(version_id=version_id)
     found = await authorization.authorize(store, who, operation, bucket, key, parameters)
     selected = existing(found, who, operation, version_id)
@@ -184,6 +190,7 @@ async def find(
         await readable.assemble(store)
     if selected.version.storage_class == INTELLIGENT_TIERING and is_access and operation in _READS:
         await readable.count_read(store)
+    store.read_events.record(event, selected.bucket, key, readable.version)
     return readable
 
 

@@ -27,6 +27,10 @@ class Command(NounCommand):
             "--url", required=True, type=str.strip, help="Of the webhook, Redis or broker."
         )
         add.add_argument("--secret", help="Signs webhook requests; generated if omitted.")
+        add.add_argument("--token", type=str.strip, help="A webhook's bearer token.")
+        add.add_argument(
+            "--format", choices=EventTarget.Format.values, help="Of the messages; default s3."
+        )
         add.add_argument("--stream", help=f"The Redis stream; default {Destination.stream}.")
         add.add_argument("--task", help="The name of the Celery task.")
         add.add_argument("--queue", help=f"The Celery queue; default {Destination.queue}.")
@@ -50,6 +54,7 @@ class Command(NounCommand):
             options["kind"],
             Destination(**{"url": "", **given}),
             tenant=options["tenant"],
+            format=options["format"],
             update=options["update"],
             actor=ACTOR,
         )
