@@ -47,6 +47,12 @@ def describe_acl(acl: Acl, bucket: BucketView, owner_id: UUID | None = None) -> 
     return AclDescription(owner, grants, dict(named.values_list("canonical_id", "display_name")))
 
 
+def emails_of(acl: Acl) -> dict[str, str]:
+    """The e-mail address of each grantee that has one, by canonical id."""
+    named = Tenant.objects.filter(canonical_id__in=[grant.grantee for grant in acl.grants])
+    return {name: email for name, email in named.values_list("canonical_id", "email") if email}
+
+
 def tenant_names(ids: Iterable[UUID]) -> dict[UUID, tuple[str, str]]:
     """The canonical id and display name of each tenant."""
     return {t.id: (t.canonical_id, t.display_name) for t in Tenant.objects.filter(id__in=list(ids))}

@@ -24,6 +24,7 @@ from core.errors import (
     StoreError,
 )
 from core.names import check_key
+from objects.access import grantee_emails
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -52,6 +53,8 @@ async def authorize(
 ) -> Found:
     """`find`, `require_operation`, and the bucket's rate limit if the request is subject to it."""
     wants_version = OPERATIONS[operation].reads_version
+    if parameters.acl is not None:
+        parameters.grantee_emails = await grantee_emails.look_up(store, parameters.acl)
     found = await find(store, who, bucket, key, parameters.version_id, wants_version=wants_version)
     require_operation(found, who, operation, key, parameters)
     if who.counted is not None and operation != "CreateBucket":

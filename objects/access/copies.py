@@ -59,10 +59,17 @@ def require_source(
 
 
 def require_target(
-    target: Found, who: Requester, key: str, source: Source, draft: Draft, directive: str | None
+    target: Found,
+    who: Requester,
+    key: str,
+    source: Source,
+    draft: Draft,
+    directive: str | None,
+    emails: dict[str, str] | None = None,
 ) -> None:
     """Require writing the copy. `draft` includes what it takes over from the source."""
     parameters = Parameters.of_draft(draft)
+    parameters.grantee_emails = emails
     parameters.copy_source, parameters.metadata_directive = str(source), directive
     authorization.require_operation(target, who, "CopyObject", key, parameters)
     authorization.require_acl_accepted(target, draft.acl)

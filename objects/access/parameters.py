@@ -27,7 +27,7 @@ from objects.metadata.queries import Upload
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, tags_of
 from objects.values.envelope import SSE_C, EncryptionRequest
 from objects.values.lock_state import UNLOCKED, Lock, format_date
-from tenants.policy.grantees import normalize
+from tenants.policy.grantees import Grantees, normalize
 from tenants.policy.patterns import Implied, Inherited
 
 if TYPE_CHECKING:
@@ -48,6 +48,8 @@ class Parameters:
     tags: Mapping[str, str] | None = None
     removed_tags: Sequence[str] = ()
     acl: str | None = None  # `Acl.dumps()`
+    # By canonical id. While they are None, a Deny that names an address holds for every tenant.
+    grantee_emails: Mapping[str, str] | None = None
     lock: Lock = UNLOCKED
     encryption: EncryptionRequest | None = None
     # The bucket when the operation was first authorized. A write keeps that default encryption.
@@ -146,9 +148,10 @@ def _grant(permission: str) -> Callable[[AccessRequest], Sequence[str]]:
             return ()
         if acl.canned:
             return Implied((", ".join(grantees),))
-        # A policy may spell a grantee as the header does, such as by e-mail address.
+        # A policy may also spell the list exactly as the header does.
         sent = None if request.parameters.upload_started else request.client.headers.get(header)
-        return (", ".join(grantees), *_given(sent and normalize(sent)))
+        listed = Grantees.of(grantees, request.parameters.grantee_emails)
+        return (listed, *_given(sent and normalize(sent)))
 
     return values
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from core.errors import AccessDenied, NoSuchUpload
 from core.names import is_hex
-from objects.access import authorization, screening
+from objects.access import authorization, grantee_emails, screening
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
@@ -41,6 +41,7 @@ async def authorize_upload(
     parameters = replace(
         Parameters.of_upload(upload), conditions=conditions, copy_source=copy_source
     )
+    parameters.grantee_emails = await grantee_emails.look_up(store, upload.acl)
     wanted, caller = OPERATIONS[operation], found.caller
 
     def require(fresh: Found, given: Parameters) -> None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from buckets.values import BucketView
 from core.errors import InvalidRange, InvalidRequest, StoreError
 from core.ranges import ByteRange
-from objects.access import authorization, copies, screening
+from objects.access import authorization, copies, grantee_emails, screening
 from objects.access.copies import Source as Source
 from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
@@ -79,7 +79,8 @@ async def copy(
             " encryption attributes."
         )
     draft = _inherit(draft, version, options)
-    copies.require_target(target, who, key, source, draft, options.metadata_directive)
+    emails = await grantee_emails.look_up(store, draft.acl)
+    copies.require_target(target, who, key, source, draft, options.metadata_directive, emails)
     await authorization.count_against_bucket(store, who, target)
     if large is not None:
         if version.size > copying.MAX_COPY_BYTES:

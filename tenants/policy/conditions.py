@@ -65,7 +65,8 @@ class Condition:
             raise ValueError(f"unknown condition operator {name!r}")
         self._key = normalize_key(key)
         self._is_tag = self._key.partition("/")[0].endswith("tag")
-        if self._key.startswith(grantees.CONDITION_KEY_PREFIX):
+        self._is_grant = self._key.startswith(grantees.CONDITION_KEY_PREFIX)
+        if self._is_grant:
             values = [grantees.normalize(value) for value in values]
         self._values = values
         self._test = _compile(self._operator, values, variables)
@@ -73,6 +74,11 @@ class Condition:
             test = _compile(self._operator, kms_keys.with_names(values), variables)
             self._test = lambda value, context: any(
                 test(spelling, context) for spelling in kms_keys.spellings(value)
+            )
+        if self._is_grant and self._operator in _STRINGS:
+            plain_test = self._test
+            self._test = lambda value, context: any(
+                plain_test(spelling, context) for spelling in grantees.spellings(value, values)
             )
 
     def holds(self, context: Context, *, is_deny: bool = False) -> bool:
@@ -83,6 +89,8 @@ class Condition:
             is_named = actual and not isinstance(actual, Implied)
             return self._test("false" if is_named else "true", context)
         if not actual and self._if_exists:
+            return True
+        if is_deny and self._is_grant and grantees.cannot_compare(actual, self._values):
             return True
         results = [self._test(value, context) != self._negated for value in actual]
         if is_deny and self._is_tag and len(results) > 1:

@@ -158,6 +158,29 @@ def test_a_grantee_is_the_same_with_and_without_quotes(api, other, bucket, in_po
     denied.put(f"buckets/{bucket}/object-acl/k", {"grants": grants}, expect=403)
 
 
+@pytest.mark.parametrize("operator", ["StringEquals", "StringLike"])
+def test_a_deny_by_email_address_holds_for_a_grant_by_id(api, s3, other, bucket, operator):
+    other.tenant.email = f"{other.tenant.name}@Example.com"
+    other.tenant.save(update_fields=["email"])
+    named = f'emailaddress="{other.tenant.email.upper()}"'
+    condition = {operator: {"s3:x-amz-grant-read": named}}
+    s3.put_object(Bucket=bucket, Key="k")
+    statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Condition": condition}
+    statement["Resource"] = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [statement]}))
+
+    for attempt in (
+        lambda **grant: s3.put_object(Bucket=bucket, Key="new", **grant),
+        lambda **grant: s3.put_object_acl(Bucket=bucket, Key="new", **grant),
+        lambda **grant: s3.copy_object(Bucket=bucket, Key="c", CopySource=f"{bucket}/k", **grant),
+        lambda **grant: upload_parts(s3, bucket, "parts", [b"part"], grant),
+        lambda **grant: s3.put_bucket_acl(Bucket=bucket, **grant),
+    ):
+        attempt(GrantRead=f"id={api.tenant.canonical_id}")
+        with refused("AccessDenied"):
+            attempt(GrantRead=f"id={other.tenant.canonical_id}")
+
+
 def test_a_default_that_arrives_during_a_write_satisfies_no_condition(api, s3, bucket):
     who = Requester(credentials.add_key(api.user).access_key, ClientInfo())
     put = blocking.call(write.prepare, who, bucket, "k", Draft())

@@ -18,7 +18,7 @@ from core.errors import (
     StoreError,
 )
 from core.names import check_key, new_id
-from objects.access import authorization, copies
+from objects.access import authorization, copies, grantee_emails
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -121,7 +121,8 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         draft.conditions = Conditions(if_version=item.if_version)
     elif item.if_version not in (None, version.id):
         raise PreconditionFailed("The object was overwritten meanwhile.")
-    copies.require_target(target, who, key, named, draft, None)
+    emails = await grantee_emails.look_up(store, draft.acl)
+    copies.require_target(target, who, key, named, draft, None, emails)
     if item.operation == "restore":
         history.require_restorable(target.bucket)
         if version.is_latest:
