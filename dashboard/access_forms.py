@@ -105,8 +105,20 @@ def secrets_of(result: dict[str, Any]) -> Secrets:
     return {label: result[name] for name, label in labels.items() if name in result}
 
 
-class NewTenantForm(ApiForm):
+class _ChosenKeyForm(ApiForm):
+    access_key = forms.CharField(
+        required=False,
+        help_text="Optional. Generated if empty.",
+        widget=forms.TextInput({"autocomplete": "off"}),
+    )
+    secret_key = password_field(
+        "Secret key", required=False, help_text="Optional. At least 8 characters."
+    )
+
+
+class NewTenantForm(_ChosenKeyForm):
     title = "Create tenant"
+    field_order = ("name", "display_name", "email")
     name = forms.CharField()
     display_name = forms.CharField(required=False, help_text="Optional.")
     email = forms.EmailField(required=False, help_text="Optional. ACLs can name the tenant by it.")
@@ -164,10 +176,14 @@ class UserForm(PolicyHolderForm):
     suspended = forms.BooleanField(required=False, help_text="Refuse all of its credentials.")
 
 
-class NewKeyForm(ApiForm):
-    title = "Create access key"
+class _NewCredentialForm(ApiForm):
     user = forms.ModelChoiceField(AccountUser.objects.none(), help_text="Whose permissions it has.")
     expires = forms.ChoiceField(choices=_LIFETIMES, required=False)
+
+
+class NewKeyForm(_NewCredentialForm, _ChosenKeyForm):
+    title = "Create access key"
+    field_order = ("user", "expires")
 
 
 class RotationForm(ApiForm):
@@ -178,7 +194,7 @@ class RotationForm(ApiForm):
     )
 
 
-class NewTokenForm(NewKeyForm):
+class NewTokenForm(_NewCredentialForm):
     title = "Create token"
     field_order = ("name", "user", "role", "scopes", "buckets")
     name = forms.CharField()

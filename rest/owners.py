@@ -5,7 +5,7 @@ from __future__ import annotations
 from rest_framework import serializers
 
 from rest.pagination import PageQuery
-from rest.serializers import Shape
+from rest.serializers import Shape, Text
 
 OWNER_LOOKUPS = {"tenant": "user__tenant__name", "user": "user__name"}
 
@@ -26,3 +26,8 @@ class Owned(Shape):
 class NewOwned(Shape):
     tenant = serializers.CharField(required=False, help_text="Default: the caller's.")
     user = serializers.CharField(required=False, help_text="A name. Default: the caller.")
+
+
+class ChosenKey(Shape):
+    access_key = serializers.CharField(required=False, help_text="Default: generated.")
+    secret_key = Text(required=False, write_only=True, help_text="Default: generated.")

@@ -114,7 +114,13 @@ def suspend(name: str, actor: str = "", *, suspended: bool = True) -> TenantView
 
 
 def create_user(
-    tenant_name: str, name: str, allow: Sequence[str], actor: str = ""
+    tenant_name: str,
+    name: str,
+    allow: Sequence[str],
+    actor: str = "",
+    *,
+    access_key: str | None = None,
+    secret_key: str | None = None,
 ) -> tuple[UserView, Issued]:
     """Create a user who may do what the words of `access.GRANTS` say, with a first key."""
     check_name("user", name)
@@ -126,7 +132,7 @@ def create_user(
                 user = AccountUser.objects.create(tenant=tenant, name=name, policy=policy)
         except IntegrityError:
             raise EntityAlreadyExists(f"{tenant.name} already has a user {name!r}.") from None
-        key = credentials.add_key(user)
+        key = credentials.add_key(user, key_id=access_key, secret=secret_key)
         audit.record(
             actor,
             "user.create",

@@ -8,7 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objstore_django.commands import TEN_YEARS_S
-from rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
+from rest.owners import OWNER_LOOKUPS, ChosenKey, NewOwned, Owned, OwnerQuery
 from rest.pagination import (
     filtered,
     page_of,
@@ -28,11 +28,12 @@ class AccessKeySerializer(Owned):
     created = serializers.DateTimeField()
 
 
-class NewKeySerializer(NewOwned):
+class NewKeySerializer(NewOwned, ChosenKey):
     expires_at = serializers.DateTimeField(required=False, allow_null=True)
 
 
-class IssuedKeySerializer(NewKeySerializer):
+class IssuedKeySerializer(NewOwned):
+    expires_at = serializers.DateTimeField(required=False, allow_null=True)
     access_key = serializers.CharField()
     secret_key = serializers.CharField(help_text="Shown only once.")
 

@@ -7,6 +7,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rest.owners import ChosenKey
 from rest.pagination import (
     PageQuery,
     page_of,
@@ -40,7 +41,7 @@ class _Contact(Shape):
     email = serializers.EmailField(required=False, allow_null=True)
 
 
-class NewTenantSerializer(_Contact):
+class NewTenantSerializer(_Contact, ChosenKey):
     name = serializers.CharField(max_length=64)
 
 

@@ -21,10 +21,22 @@ from tenants.roles import Identity
 
 @transaction.atomic
 def create(
-    by: Identity, name: str, email: str | None = None, display_name: str | None = None
+    by: Identity,
+    name: str,
+    email: str | None = None,
+    display_name: str | None = None,
+    access_key: str | None = None,
+    secret_key: str | None = None,
 ) -> accounts.Created:
     by.require(Role.OPERATOR)
-    created = accounts.create_tenant(name, email, by.actor, display_name=display_name)
+    created = accounts.create_tenant(
+        name,
+        email,
+        by.actor,
+        display_name=display_name,
+        access_key=access_key,
+        secret_key=secret_key,
+    )
     if expires_at := by.limit_expiry(None):
         AccessKey.objects.filter(pk=created.access_key).update(expires_at=expires_at)
     return created

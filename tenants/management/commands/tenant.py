@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from objstore_django.commands import ACTOR, Answer, NounCommand, Options
 from tenants import accounts, limits
-from tenants.management import limit_options
+from tenants.management import key_options, limit_options
 
 
 class Command(NounCommand):
@@ -15,8 +15,7 @@ class Command(NounCommand):
         create.add_argument("name", metavar="NAME")
         create.add_argument("--email")
         create.add_argument("--display-name")
-        create.add_argument("--access-key", help="Use this root key instead of a generated one.")
-        create.add_argument("--secret-key", help="Use this secret instead of a generated one.")
+        key_options.add_options(create, with_plain_secret=True)
         self.verb("list", self.list, "List all tenants.")
         show = self.verb("show", self.show, "Show a tenant's limits and usage.")
         show.add_argument("name", metavar="NAME")
@@ -30,12 +29,16 @@ class Command(NounCommand):
             self.verb(verb, self.suspend, says).add_argument("name", metavar="NAME")
 
     def create(self, options: Options) -> Answer:
+        # An empty --access-key stands for a generated one here, as an empty --secret-key does.
+        key_id, secret = key_options.chosen(
+            {**options, "access_key": options["access_key"] or None}
+        )
         made = accounts.create_tenant(
             options["name"],
             options["email"],
             ACTOR,
-            access_key=options["access_key"],
-            secret_key=options["secret_key"],
+            access_key=key_id,
+            secret_key=secret or options["secret_key"],
             display_name=options["display_name"],
         )
         return {

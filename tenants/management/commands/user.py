@@ -5,6 +5,7 @@ from __future__ import annotations
 from objstore_django.commands import ACTOR, Answer, Options
 from tenants import accounts
 from tenants.access import GRANTS
+from tenants.management import key_options
 from tenants.management.iam_command import IamCommand
 from tenants.models import AccountUser
 
@@ -23,12 +24,16 @@ class Command(IamCommand):
             metavar="WORDS",
             help=f"Permissions on the tenant's buckets: {','.join(GRANTS)}.",
         )
+        key_options.add_options(create)
         self.verb("list", self.list, "List users.").add_argument("--tenant")
         self.editing_verbs()
 
     def create(self, options: Options) -> Answer:
         allow = [word.strip() for word in options["allow"].split(",") if word.strip()]
-        user, key = accounts.create_user(options["tenant"], options["name"], allow, ACTOR)
+        key_id, secret = key_options.chosen(options)
+        user, key = accounts.create_user(
+            options["tenant"], options["name"], allow, ACTOR, access_key=key_id, secret_key=secret
+        )
         return {
             "name": user.name,
             "tenant": user.tenant,
