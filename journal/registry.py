@@ -49,6 +49,7 @@ TABLES = (
     Table("iam_role"),
     Table("iam_policy"),
     Table("iam_oidc_provider"),
+    Table("iam_service_account"),
     Table("second_factor", secret=("secret", "recovery_digests")),
     Table("audit", "audit"),
     Table("default_policy"),

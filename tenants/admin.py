@@ -17,6 +17,7 @@ from core.errors import StoreError
 from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from objstore_django.admin_lists import LongList
 from tenants import accounts, second_factor, tokens
+from tenants.iam.models import ServiceAccount
 from tenants.models import (
     AccessKey,
     AccountUser,
@@ -135,6 +136,15 @@ class AccessKeyAdmin(KeptAdmin):
     exclude = ("rate_limit",)
     readonly_fields = ("id", "user", "revision", "created")
     ordering = ("user__tenant__name", "user__name", "created")
+
+
+@admin.register(ServiceAccount)
+class ServiceAccountAdmin(ReadOnlyAdmin):
+    """The names and policies of MinIO's service accounts. Deleting one would widen its key."""
+
+    list_display = ("key_id", "name", "description")
+    search_fields = ("key__id", "name")
+    ordering = ("key_id",)
 
 
 @admin.register(Audit)

@@ -16,7 +16,7 @@ from django.db import IntegrityError, transaction
 from core import clock
 from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from tenants import audit
-from tenants.iam.models import IamSession
+from tenants.iam.models import IamSession, ServiceAccount
 from tenants.keyring import keyring
 from tenants.models import AccessKey, AccountUser, Audit
 from tenants.values import Issued, KeyView
@@ -58,6 +58,8 @@ def add_key(
         raise EntityAlreadyExists(f"There is already an access key {key_id}.") from None
     # A session issued while an earlier key of this id was being deleted must not come back.
     IamSession.objects.filter(source_key_id=key_id).delete()
+    # An earlier release leaves this row behind when it deletes a key.
+    ServiceAccount.objects.filter(key_id=key_id).delete()
     return Issued(
         access_key=key_id,
         secret_key=secret,
@@ -132,7 +134,7 @@ def present(user: AccountUser, key_id: str) -> Issued | None:
 
 
 def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) -> Issued:
-    """Issue a successor with the same expiry and rate limit.
+    """Issue a successor with the same expiry, rate limit and service account policy.
 
     The old key is disabled, at once or when `keep_s` seconds have passed.
     """
@@ -143,6 +145,9 @@ def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) ->
         issued = add_key(old.user, expires_at=old.expires_at)
         if old.rate_limit is not None:
             AccessKey.objects.filter(pk=issued.access_key).update(rate_limit=old.rate_limit)
+        if account := ServiceAccount.objects.filter(key=old).first():
+            account.key_id = issued.access_key
+            account.save(force_insert=True)
         if keep_s > 0:
             until = now + timedelta(seconds=keep_s)
             old.expires_at = until if old.expires_at is None else min(old.expires_at, until)

@@ -53,9 +53,11 @@ class Caller:
         "display_name",
         "enabled",
         "expires_at",
+        "has_root_user",
         "iam_policy",
         "is_root",
         "key_id",
+        "key_policy",
         "names",
         "own_names",
         "policy",
@@ -92,6 +94,7 @@ class Caller:
         iam_policy: Policy | None = None,
         session: Session | None = None,
         rate_limits: tuple[RateLimit, ...] = (),
+        key_policy: Policy | None = None,
     ) -> None:
         self.key_id = key_id
         self.secret = secret
@@ -99,7 +102,10 @@ class Caller:
         self.expires_at = expires_at
         self.user_id = user_id
         self.user_name = user_name
-        self.is_root = is_root
+        self.has_root_user = is_root
+        # A service account of the root that has a policy is named like the root, but lacks its
+        # exemptions.
+        self.is_root = is_root and key_policy is None
         self.policy = policy
         self.tenant_id = tenant_id
         self.account_id = account_id
@@ -112,6 +118,8 @@ class Caller:
         self.iam_policy = iam_policy or Policy([])
         self.session = session
         self.rate_limits = rate_limits
+        # A service account, and a session from it, can do only what this allows too.
+        self.key_policy = key_policy
         # For a role's session, `user_id` and `user_name` are those of the role.
         kind = "role" if self.is_role else "user"
         self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else kind + path + user_name)
@@ -129,6 +137,12 @@ class Caller:
         return f"Caller({self.key_id}, {self.account_id}/{self.user_name})"
 
     @property
+    def limits(self) -> list[Policy]:
+        """The policies of the key and of the session. Each must allow what the caller does."""
+        policies = (self.key_policy, self.session.policy if self.session else None)
+        return [policy for policy in policies if policy is not None]
+
+    @property
     def is_role(self) -> bool:
         return self.session is not None and self.session.name is not None
 
@@ -136,7 +150,7 @@ class Caller:
 def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequence[str]]:
     """The condition keys that depend on the caller alone."""
     kind, user_id, session = "User", str(caller.user_id), caller.session
-    if caller.is_root:
+    if caller.has_root_user:
         kind, user_id = "Account", caller.account_id
     elif session is not None and caller.is_role:
         kind, user_id = "AssumedRole", f"{user_id}:{session.name}"

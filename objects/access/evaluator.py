@@ -20,6 +20,7 @@ SUSPENDED = Decision(False, "The credential, its user or its tenant is disabled.
 CLOSED = Decision(False, "The bucket's tenant is suspended.", "credential")
 OUT_OF_SCOPE = Decision(False, "The token's scope does not include it.", "token_scope")
 OUT_OF_SESSION = Decision(False, "The session policy does not allow it.", "session_policy")
+OUT_OF_KEY = Decision(False, "The service account's policy does not allow it.", "session_policy")
 NOT_DELEGATED = Decision(False, "The user's own policy must allow access to another tenant.")
 OWNER_ONLY = Decision(False, "Only the bucket's tenant can read or change its policy.")
 RESTRICTED = Decision(False, "RestrictPublicBuckets limits a public policy to the bucket's tenant.")
@@ -91,6 +92,8 @@ def _by_identity(request: AccessRequest) -> Decision:
         return SUSPENDED
     if caller.scope and not caller.scope.decide(request.action, request.resource).allowed:
         return OUT_OF_SCOPE
+    if caller.key_policy is not None and not _decide(caller.key_policy, request).allowed:
+        return OUT_OF_KEY
     limit = caller.session.policy if caller.session else None
     if limit is not None and not _decide(limit, request).allowed:
         return OUT_OF_SESSION

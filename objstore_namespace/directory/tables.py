@@ -57,6 +57,7 @@ IDENTITIES = (
     Table("iam_role"),
     Table("iam_policy"),
     Table("iam_oidc_provider"),
+    Table("iam_service_account", "key_id"),
     Table("iam_session", sealed_for="access-key:session:{id}"),
     Table("second_factor", sealed_for="second-factor:{user_id}"),
     Table("account_metadata", "tenant_id"),

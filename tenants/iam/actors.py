@@ -40,6 +40,8 @@ class Actor:
     request_keys: Keys = field(default_factory=dict)
     # The user whose Deny statements restrict an administrator.
     restricted: AccountUser | None = None
+    # The caller has the right to one of MinIO's admin calls, so that only a Deny restricts it.
+    is_administrator: bool = False
 
     @classmethod
     def of_caller(cls, caller: Caller, request_keys: Keys) -> Actor:
@@ -65,9 +67,10 @@ class Actor:
         caller, context = self._principal, self.context(keys)
         if caller is None or caller.is_root:
             return _ROOT
-        limit = caller.session.policy if caller.session else None
-        if limit is not None and not limit.decide(action, resource, context).allowed:
-            return _OUT_OF_SESSION
+        for limit in caller.limits:
+            decision = limit.decide(action, resource, context)
+            if decision.is_explicit_deny if self.is_administrator else not decision.allowed:
+                return _OUT_OF_SESSION
         return caller.iam_policy.decide(action, resource, context)
 
     def require(self, operation: str, resource: str = "*", facts: Facts = _NO_FACTS) -> None:
@@ -75,13 +78,16 @@ class Actor:
         caller = self._principal
         if caller is None:
             return
-        if caller.session is not None and not caller.is_role:
+        if caller.session is not None and not caller.is_role and not self.is_administrator:
             raise AccessDenied("Credentials from GetSessionToken cannot call IAM.")
+        if caller.key_policy is not None and not self.is_administrator:
+            raise AccessDenied("The service account's policy does not allow this call.")
+        needs_allow = not (self.restricted or self.is_administrator)
         row = OPERATIONS[operation]
         keys = {**row.condition_keys(facts), "aws:resourceaccount": [self.tenant.account_id]}
         for action in row.actions(facts):
             decision = self.decide(action, resource, keys)
-            if decision.is_explicit_deny if self.restricted else not decision.allowed:
+            if not decision.allowed if needs_allow else decision.is_explicit_deny:
                 raise AccessDenied(f"{caller.arn} is not authorized to perform {action}.")
 
     def may_be_denied(self, operations: Iterable[str]) -> bool:

@@ -1,4 +1,4 @@
-"""The managed policies that every tenant has, under the ARNs that they have at AWS."""
+"""The managed policies that every tenant has, under AWS's ARNs: some of AWS's, and MinIO's."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 from uuid import NAMESPACE_URL, uuid5
 
 from tenants.iam.models import ManagedPolicy
-from tenants.policy.parser import VERSIONS
+from tenants.minio.translation import translate
+from tenants.policy.parser import ARN_PREFIX, VERSIONS
 
 _S3_READ = ["s3:Get*", "s3:List*"]
 _IAM_READ = ["iam:Get*", "iam:List*"]
@@ -26,6 +27,34 @@ def _policy(name: str, description: str, actions: list[str]) -> ManagedPolicy:
     )
 
 
+def _minio_policy(name: str, description: str, *action_lists: list[str]) -> ManagedPolicy:
+    statements = [
+        {"Effect": "Allow", "Action": actions, "Resource": [f"{ARN_PREFIX}*"]}
+        for actions in action_lists
+    ]
+    translation = translate(json.dumps({"Version": VERSIONS[0], "Statement": statements}))
+    policy = _policy(name, f"MinIO's policy: {description}", [])
+    policy.versions["v1"] |= {"document": translation.document, "source": translation.source}
+    return policy
+
+
+_DIAGNOSTICS = """BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerInfo ServerTrace
+TopLocksInfo"""
+
+# By name.
+MINIO_BUILT_IN = {
+    policy.name: policy
+    for policy in (
+        _minio_policy("readonly", "reading objects.", ["s3:GetBucketLocation", "s3:GetObject"]),
+        _minio_policy("readwrite", "everything in S3 but sharing through ACLs.", ["s3:*"]),
+        _minio_policy("writeonly", "uploading objects.", ["s3:PutObject"]),
+        _minio_policy(
+            "diagnostics", "mc admin info.", [f"admin:{name}" for name in _DIAGNOSTICS.split()]
+        ),
+        _minio_policy("consoleAdmin", "readwrite and all admin calls.", ["admin:*"], ["s3:*"]),
+    )
+}
+
 # By ARN. These are never saved.
 BUILT_IN = {
     policy.arn: policy
@@ -36,5 +65,6 @@ BUILT_IN = {
         _policy("IAMFullAccess", "Everything in IAM.", ["iam:*"]),
         _policy("IAMReadOnlyAccess", "Reading and listing in IAM.", _IAM_READ),
         _policy("ReadOnlyAccess", "Reading and listing in S3 and IAM.", _S3_READ + _IAM_READ),
+        *MINIO_BUILT_IN.values(),
     )
 }

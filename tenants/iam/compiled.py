@@ -28,7 +28,12 @@ def with_iam(fields: dict[str, Any], details_json: str, keys: Keyring) -> dict[s
         for statement in _statements(text, f"policy {name} of {holder}")
     ]
     fields = fields | {"path": details["path"], "tags": details["tags"]}
-    if session := details.get("session"):
+    session = details.get("session")
+    if narrowed := details.get("narrowed"):
+        # The session beside it only makes earlier releases refuse the key (see `iam_details`).
+        session = narrowed["session"]
+        fields["key_policy"] = Policy(_statements(narrowed["policy"], "service account's policy"))
+    if session:
         fields["secret"] = keys.open(bytes.fromhex(session["secret"]), fields["key_id"])
         fields["session"] = _session(session)
         if session["issuer"] and not config().oidc.allows(session["issuer"]):

@@ -34,6 +34,9 @@ def of_caller(caller: Caller | None) -> Delegation:
     """The caller's user or role, with the token's scope and the session's policies."""
     if caller is None:
         return Delegation()
+    if caller.key_policy is not None:
+        # The work would run as the user, without the key's restrictions.
+        raise AccessDenied("A service account with a policy cannot start background work.")
     if caller.session is None or not caller.is_role:
         if caller.session is not None and caller.session.policy is not None:
             # The work would run as the user, without the session's restrictions.

@@ -109,7 +109,8 @@ class ManagedPolicy(TenantEntity):
 
     path = models.TextField(default="/")
     description = models.TextField(blank=True, default="")
-    # {"v1": {"document": TEXT, "created": ISO 8601}, ...}
+    # {"v1": {"document": TEXT, "created": ISO 8601}, ...}. A version that was translated from a
+    # MinIO policy has that policy's text as "source".
     versions = models.JSONField()
     default_version = models.TextField(default="v1")
     last_version = models.IntegerField(default=1, help_text="Version ids are not reused.")
@@ -153,6 +154,33 @@ class OidcProvider(TenantEntity):
         db_table = "iam_oidc_provider"
         verbose_name = "OIDC provider"
         constraints = [_unique_name(db_table)]
+
+
+class ServiceAccount(models.Model):
+    """What an access key has besides its secret when it is one of MinIO's service accounts."""
+
+    key = models.OneToOneField(
+        "tenants.AccessKey",
+        models.CASCADE,
+        primary_key=True,
+        related_name="service_account",
+        db_constraint=False,
+    )
+    name = models.TextField(blank=True, default="")
+    description = models.TextField(blank=True, default="")
+    policy = models.TextField(
+        blank=True, default="", help_text="The key can do only what this and its user allow."
+    )
+    policy_source = models.TextField(
+        blank=True, default="", help_text="The MinIO policy that was translated."
+    )
+    revision = models.BigIntegerField(default=0, editable=False)
+
+    class Meta:
+        db_table = "iam_service_account"
+
+    def __str__(self) -> str:
+        return self.key_id
 
 
 class IamSession(models.Model):

@@ -38,8 +38,12 @@ def holders(tenant: Tenant, model: type[entities.Holder], arn: str) -> QuerySet[
     return entities.rows(tenant, model).filter(attached_policies__contains=[arn])
 
 
-def create(actor: Actor, name: str, document: str, **fields: Any) -> ManagedPolicy:
-    return entities.create(actor, ManagedPolicy, name, versions={"v1": _new(document)}, **fields)
+def create(
+    actor: Actor, name: str, document: str, *, source: str | None = None, **fields: Any
+) -> ManagedPolicy:
+    """`source` is the MinIO policy that `document` was translated from."""
+    versions = {"v1": _new(document, source)}
+    return entities.create(actor, ManagedPolicy, name, versions=versions, **fields)
 
 
 @change
@@ -55,7 +59,13 @@ def untag(actor: Actor, arn: str, keys: Sequence[str]) -> None:
 
 @change
 def add_version(
-    actor: Actor, arn: str, document: str, *, is_default: bool, drop_oldest: bool = False
+    actor: Actor,
+    arn: str,
+    document: str,
+    *,
+    is_default: bool,
+    drop_oldest: bool = False,
+    source: str | None = None,
 ) -> ManagedPolicy:
     """With `drop_oldest`, the oldest version makes room if the policy is at its limit."""
     policy = find(actor, arn, "CreatePolicyVersion")
@@ -66,7 +76,7 @@ def add_version(
     limits.check_count("versions of a policy", len(policy.versions) + 1, limits.POLICY_VERSIONS)
     policy.last_version += 1
     version_id = f"v{policy.last_version}"
-    policy.versions[version_id] = _new(document)
+    policy.versions[version_id] = _new(document, source)
     policy.save(update_fields=["versions", "last_version"])
     actor.record("add_version", policy, version=version_id, document=document)
     if is_default:
@@ -117,7 +127,9 @@ def lookup(tenant: Tenant, arn: str) -> ManagedPolicy | None:
     return policy if policy is not None and policy.arn == arn else None
 
 
-def _new(document: str) -> dict[str, str]:
+def _new(document: str, source: str | None) -> dict[str, str]:
+    if source is not None:  # The translation has checked both, and has its own size limit.
+        return {"document": document, "source": source, "created": clock.now().isoformat()}
     text = limits.check_document(document, parse_identity_policy)
     return {"document": text, "created": clock.now().isoformat()}
 

@@ -23,6 +23,7 @@ from tenants.iam.models import IamRole, IamSession, OidcProvider
 from tenants.iam.operations import OPERATIONS, Keys
 from tenants.iam.session_tags import SessionTags
 from tenants.keyring import keyring
+from tenants.minio.translation import translate
 from tenants.models import Tenant
 from tenants.policy.parser import parse_identity_policy, parse_trust_policy
 from tenants.policy.statements import EVERYONE
@@ -76,18 +77,19 @@ def assume_without_role(actor: Actor, duration_s: int | None, policy: str | None
     """MinIO's AssumeRole: the caller's own permissions in S3, as far as `policy` allows them too.
 
     It needs no Allow, since it adds no permission. The session ends with the caller's key.
+    `policy` has the meaning that it has at MinIO.
     """
     caller = actor.caller
     if caller is None or caller.session is not None:
         raise AccessDenied("AssumeRole without a role needs an access key, not a session.")
-    if actor.decide("sts:AssumeRole", "*").is_explicit_deny:
+    if replace(actor, is_administrator=True).decide("sts:AssumeRole", "*").is_explicit_deny:
         raise AccessDenied(f"{caller.arn} is not authorized to perform sts:AssumeRole.")
     duration_s = limits.SESSION_DEFAULT_S if duration_s is None else duration_s
     limits.check_range("duration", duration_s, limits.SESSION_MIN_S, ROLELESS_SESSION_MAX_S)
     session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
     if policy is not None:
         limits.check_text("session_policy", policy, MAX_POLICY_LENGTH)
-        session.policy = limits.check_document(policy, parse_identity_policy)
+        session.policy = translate(policy).require_exact().document
     return _issue(actor.name, session, duration_s, caller.expires_at)
 
 
@@ -101,7 +103,7 @@ def assume_role(
     caller = actor.caller
     assert caller is not None
     role = _locked_role(request)
-    if role is None or _has_moved(caller):
+    if role is None or caller.key_policy is not None or _has_moved(caller):
         raise _refusal(caller.arn, "sts:AssumeRole")
     parent = None
     if caller.session is not None:

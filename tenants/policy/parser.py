@@ -65,9 +65,9 @@ def parse_bucket_policy(text: str, bucket: str, *, is_stored: bool = False) -> P
         raise MalformedPolicy(f"Invalid policy: {error}.") from None
 
 
-def parse_identity_policy(text: str) -> Policy:
+def parse_identity_policy(text: str, *, is_stored: bool = False) -> Policy:
     """Compile an inline, managed or session policy that is about to be saved."""
-    return _parse_iam(text, "user_policy", _identity_statement)
+    return _parse_iam(text, "user_policy", _identity_statement, is_stored=is_stored)
 
 
 def parse_trust_policy(text: str, *, is_stored: bool = False) -> Policy:

@@ -57,6 +57,8 @@ DECLARE
     u record;
     s record;
     details jsonb := '{}';
+    the_key text := credential;
+    key_policy text;
 BEGIN
     SELECT * INTO u FROM account_user WHERE id = the_user;
     IF starts_with(credential, 'session:') THEN
@@ -65,14 +67,29 @@ BEGIN
             'secret', encode(s.secret, 'hex'),
             'managed', managed_documents(u.tenant_id, s.policy_arns),
             'issuer', (SELECT url FROM iam_oidc_provider WHERE id = s.provider_id)));
-        IF s.role_id IS NOT NULL THEN
-            RETURN (
-                SELECT details || jsonb_build_object(
-                    'role', r.name, 'path', r.path, 'tags', r.tags, 'holders', jsonb_build_array(
-                        jsonb_build_array('role ' || r.name, r.inline_policies,
-                                          managed_documents(r.tenant_id, r.attached_policies))))
-                FROM iam_role r WHERE r.id = s.role_id);
-        END IF;
+        the_key := s.source_key_id;
+    END IF;
+    SELECT a.policy INTO key_policy FROM iam_service_account a WHERE a.key_id = the_key;
+    IF key_policy <> '' THEN
+        -- A release that does not know `narrowed` would give the key all rights of its user. It
+        -- finds a session instead, which no token matches and whose policy denies everything.
+        details := jsonb_build_object(
+            'narrowed', jsonb_build_object('policy', key_policy, 'session', details -> 'session'),
+            'session', jsonb_build_object(
+                'id', the_key, 'token_digest', '', 'name', '', 'role_id', details #> '{session,role_id}',
+                'created', u.created, 'issuer', NULL, 'claims', '{}'::jsonb,
+                'managed', '[]'::jsonb, 'policy_arns', '[]'::jsonb,
+                'policy', '{"Statement": [{"Effect": "Deny", "Action": "*", "Resource": "*"}]}',
+                'secret', coalesce(details #>> '{session,secret}',
+                                   (SELECT encode(k.secret, 'hex') FROM access_key k WHERE k.id = the_key))));
+    END IF;
+    IF details #>> '{session,role_id}' IS NOT NULL THEN
+        RETURN (
+            SELECT details || jsonb_build_object(
+                'role', r.name, 'path', r.path, 'tags', r.tags, 'holders', jsonb_build_array(
+                    jsonb_build_array('role ' || r.name, r.inline_policies,
+                                      managed_documents(r.tenant_id, r.attached_policies))))
+            FROM iam_role r WHERE r.id = s.role_id);
     END IF;
     RETURN details || jsonb_build_object('path', u.path, 'tags', u.tags, 'holders', (
         SELECT jsonb_agg(jsonb_build_array(h.name, h.inline, managed_documents(u.tenant_id, h.attached)))

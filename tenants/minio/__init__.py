@@ -1,0 +1,1 @@
+"""MinIO's users, groups, policies and service accounts, mapped onto IAM."""

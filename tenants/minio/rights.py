@@ -1,0 +1,65 @@
+"""Who may make MinIO's admin calls.
+
+A call needs an Allow that names its `admin:` action, or else the IAM actions that do the same.
+`"Action": "*"` and `NotAction` do not name it, so they give nothing beyond what they give in IAM.
+A Deny of either kind of action refuses the call.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from core.errors import AccessDenied
+from tenants.iam.actors import Actor
+from tenants.minio import actions
+from tenants.policy.patterns import Context
+from tenants.policy.statements import Policy, Statement
+
+
+def for_reading(actor: Actor, name: str, *, is_own: bool = False) -> Actor:
+    """The actor with which to call IAM's services for the action `admin:NAME`.
+
+    With `is_own`, the call is about the caller itself, whose user then needs no Allow.
+    """
+    action, caller, context = f"admin:{name}", actor.caller, actor.context()
+    assert action in actions.ADMIN
+    if caller is None:
+        return actor
+    own = [] if caller.is_root else [caller.iam_policy]
+    if any(one.decide(action, "*", context).is_explicit_deny for one in (*own, *caller.limits)):
+        raise AccessDenied(f"{caller.arn} is not authorized to perform {action}.")
+    if is_own or caller.has_root_user:
+        own = []
+    if all(_grants(policy, action, context) for policy in (*own, *caller.limits)):
+        return replace(actor, is_administrator=True)
+    return actor
+
+
+def for_change(actor: Actor, name: str, *, is_own: bool = False) -> Actor:
+    """`for_reading` for a change of identities, which could give the caller a wider credential."""
+    caller = actor.caller
+    if caller is not None and (caller.key_policy or (caller.session and not caller.is_role)):
+        raise AccessDenied(
+            "A user's temporary credentials, and a service account with a policy of its own,"
+            " cannot change users, groups, policies or keys."
+        )
+    return for_reading(actor, name, is_own=is_own)
+
+
+def require_account_reading(actor: Actor, name: str) -> None:
+    """Raise unless the actor may read figures about the whole tenant."""
+    for_reading(actor, name).require("GetAccountSummary")
+
+
+def _grants(policy: Policy, action: str, context: Context) -> bool:
+    return any(
+        one.decision.allowed and _names(one, action) and one.applies("*", context, ())
+        for one in policy.statements_for(action)
+    )
+
+
+def _names(statement: Statement, action: str) -> bool:
+    written = (statement.decision.statement or {}).get("Action", [])
+    patterns = [written] if isinstance(written, str) else written
+    explicit = [one for one in patterns if one.lower().startswith("admin:")]
+    return bool(actions.matching(explicit, frozenset({action})))
