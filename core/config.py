@@ -63,7 +63,7 @@ class Database:
 
 @dataclass(frozen=True, kw_only=True)
 class Redis:
-    """Redis delivers job ids, counts rate limits, and holds no durable state."""
+    """Redis delivers job ids, counts rate limits, passes reads to `mc watch`, and holds no durable state."""
     url: str = setting("", "Redis URL. If empty, `objstore run` starts an embedded server.", env="REDIS_URL")
 
 

@@ -153,9 +153,10 @@ class ReadEvents:
         return entries
 
 
-def watched_by(channel: bytes) -> UUID | None:
+def watched_by(channel: bytes | str) -> UUID | None:
     """The id in a channel's name; None if another program has chosen the name."""
     try:
-        return UUID(channel.decode().removeprefix(CHANNEL_PREFIX))
+        name = channel if isinstance(channel, str) else channel.decode()
+        return UUID(name.removeprefix(CHANNEL_PREFIX))
     except ValueError:
         return None

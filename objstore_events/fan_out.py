@@ -65,7 +65,7 @@ def queue_batch() -> tuple[int, bool]:
 def recipients() -> dict[str, Recipient]:
     """All targets, by name."""
     rows = EventTarget.objects.values_list("name", "id", "tenant__canonical_id", "format")
-    return {name: Recipient(*rest) for name, *rest in rows}
+    return {name: Recipient(target_id, owner, style) for name, target_id, owner, style in rows}
 
 
 def _deliveries(changes: list[Change], targets: dict[str, Recipient]) -> Iterator[Delivery]:

@@ -68,6 +68,8 @@ def add(
     target.format = format or target.format
     if tenant:
         target.tenant = accounts.find_tenant(tenant)
+    if kind == "webhook" and update and not destination.token:
+        destination = replace(destination, token=_destination(target).token)
     if kind == "webhook" and not destination.secret:
         kept = _destination(target).secret if update else ""
         destination = replace(destination, secret=kept or secrets.token_urlsafe(32))

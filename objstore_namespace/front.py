@@ -18,7 +18,7 @@ from objstore_namespace.transport.forwarding import Envelope, Scope, Send, forwa
 
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-_PROBES = frozenset({b"/health", b"/ready", b"/healthcheck"})
+_PROBES = frozenset({b"/health", b"/ready", b"/healthcheck", b"/minio/health/live"})
 
 
 class RoutedApi(Protocol):

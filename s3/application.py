@@ -18,6 +18,7 @@ from core.observability import metrics
 from core.observability.logs import set_up
 from core.observability.request_log import AccessLog
 from objects.store import Store
+from objstore_events.listening import hub
 from objstore_namespace import membership
 from objstore_namespace.front import Front
 from objstore_namespace.routing import router_of
@@ -87,6 +88,10 @@ class Application:
         log.error("Writes keep failing although the drives are healthy; replacing this worker")
         readiness.is_being_replaced = True
         await asyncio.sleep(_NOT_READY_S)
+
+    def end_streams(self) -> None:
+        """The worker is stopping: end the responses that would otherwise never end."""
+        hub.stop_all()
 
     async def close(self) -> None:
         """Hand over what is open. Requests are over."""

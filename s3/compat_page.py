@@ -67,7 +67,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 
 - Recreating your own bucket returns 200 and changes nothing, or `409 BucketAlreadyOwnedByYou` if
   the request has a different ACL or ownership setting.
-- Query parameters that S3 does not know are ignored.
+- Query parameters that S3 does not know are ignored. MinIO's parameters and headers are
+  [served or refused](how-to/coming-from-minio.md#extensions-of-the-s3-api).
 - Header values are trimmed, and an empty optional header counts as absent. Empty user metadata is
   stored. An empty `Content-MD5`, `x-amz-copy-source`, `x-amz-date` or `x-amz-content-sha256` is
   refused.

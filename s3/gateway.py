@@ -45,6 +45,8 @@ from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
 from s3.handlers import absent, cors
 from s3.matching import is_ignored, match
+from s3.minio import health as minio_health
+from s3.minio import listen, refusals
 from s3.minio import routes as minio_routes
 from s3.minio.admin import api as minio_admin
 from s3.query import api as query_api
@@ -104,6 +106,7 @@ class Gateway:
         self._log = access_log
         self.activity = Recorder()
         self.readiness = Readiness(store, settings.redis.url)
+        self._minio_health = minio_health.Health(store, self.readiness)
         self._inflight_cap = settings.s3.inflight
         self._header_bytes = settings.limits.header_bytes
         self._retry_after_s = settings.s3.retry_after_s
@@ -137,6 +140,8 @@ class Gateway:
                     await self._gate.admit(call, self._store, repeated)
                     _attribute_changes(call)
                     request_headers.drop_ours(call.headers)
+                    if refusals.PREFIX in " ".join(call.headers):
+                        refusals.refuse_headers(call)
                     incoming = self._framing.incoming(call, receive)
                     reading_from = monotonic()
                     try:
@@ -213,7 +218,12 @@ class Gateway:
 
     def _is_probe(self, call: Call, scope: Scope) -> bool:
         """Whether this asks for the gateway's health, not for an object in a bucket's host."""
-        if call.raw_query or any(name in _NOT_OF_PROBES for name, _ in call.raw_headers):
+        query = call.raw_query
+        if call.raw_path in minio_routes.HEALTH:
+            if not self._has_minio_routes:
+                return False
+            query = minio_routes.without_health_options(query)
+        if query or any(name in _NOT_OF_PROBES for name, _ in call.raw_headers):
             return False  # a client that means a bucket
         hosts = [value.decode("latin-1") for name, value in call.raw_headers if name == b"host"]
         if len(hosts) > 1 or (not hosts and scope["http_version"] != "1.0"):
@@ -234,9 +244,11 @@ class Gateway:
             call.operation, call.bucket = website.OPERATION, site
             return
         call.query = target.parse_query(call.raw_query, is_ignored)
-        if self._is_minio_path(call.raw_path, host) and minio_routes.is_admin(call.raw_path):
-            call.operation = minio_admin.OPERATION
-            return
+        if self._is_minio_path(call.raw_path, host):
+            if minio_routes.is_admin(call.raw_path):
+                call.operation = minio_admin.OPERATION
+                return
+            minio_health.refuse_scrape(call)
         if call.query:
             hoisted.restore(call)
         level: Level
@@ -245,6 +257,8 @@ class Gateway:
         else:
             call.bucket, call.key = target.split_path(call.raw_path, self._hosts.bucket(host))
             level = "object" if call.key is not None else "bucket" if call.bucket else "service"
+        if call.query:
+            refusals.refuse_parameters(call)
         if level == "service" and query_api.is_query(call):
             call.operation = query_api.OPERATION
         else:
@@ -348,8 +362,9 @@ class Gateway:
 
     def _note(self, call: Call, status: int, error: StoreError | None) -> None:
         """Count and log a finished request."""
-        duration_s = monotonic() - call.started
         operation = call.operation.name
+        # How long a client chose to listen says nothing about the store's latency.
+        duration_s = 0.0 if operation in listen.OPERATIONS else monotonic() - call.started
         metrics.requests.add((call.method, operation, str(status)))
         metrics.duration.observe(duration_s, (call.method, operation))
         metrics.download_bytes.add(by=call.bytes_out)
@@ -368,13 +383,14 @@ class Gateway:
             self._log.add(call, status, duration_s, error)
 
     async def _answer_probe(self, call: Call, send: Send) -> None:
-        """`/health` and `/ready`."""
-        problems: list[str] = []
-        text = b"OK"
+        """`/health`, `/ready` and MinIO's equivalents."""
+        status, text = 200, b"OK"
         if call.raw_path == b"/ready":
             problems = await self.readiness.problems()
-            text = "; ".join(problems).encode() if problems else b"READY"
-        reply = Reply(503 if problems else 200, [_TEXT, (b"cache-control", b"no-store")], text)
+            status, text = (503, "; ".join(problems).encode()) if problems else (200, b"READY")
+        elif call.raw_path in minio_routes.HEALTH:
+            status, text = await self._minio_health.status(call), b""
+        reply = Reply(status, [_TEXT, (b"cache-control", b"no-store")], text)
         headers = self._headers(call, reply)
         await send({"type": "http.response.start", "status": reply.status, "headers": headers})
         body = b"" if call.method == "HEAD" else text
@@ -398,7 +414,7 @@ _UNMATCHED = Operation(
 )
 _UPLOADS = frozenset({"PutObject", "UploadPart"})
 _SAMPLED = frozenset({"GetObject", "HeadObject", "DeleteObject"})
-_PROBES = frozenset({b"/health", b"/ready"})
+_PROBES = frozenset({b"/health", b"/ready", *minio_routes.HEALTH})
 _NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})
 
 

@@ -58,7 +58,7 @@ _COMPANIONS = {
     for name in ("id", "part", "select-type", "annotationName")
 }
 # Names that S3 does not reserve in the URL of an object.
-_NOT_OF_OBJECTS = frozenset({"list-type", "session"})
+_NOT_OF_OBJECTS = frozenset({"list-type", "session", "events"})
 _NO_NAMES: frozenset[str] = frozenset()
 # The plain requests, found by one look-up and without building a set.
 _PLAIN = {key[:2]: found for key, found in _CHOICES.items() if not key[2]}

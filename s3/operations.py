@@ -42,6 +42,7 @@ from s3.handlers import (
     service,
     tagging,
 )
+from s3.minio import listen
 from s3.request.unsupported_headers import refusing_unsupported
 from s3.wire import BodyKind, Handler, Level, Operation
 
@@ -99,6 +100,7 @@ _SERVICE: tuple[Iterable[Operation], ...] = (
     _row("ListBuckets", _GET, "service", handler=service.list_buckets),
     _row("ListDirectoryBuckets", _GET, "service", "directory-buckets"),
     _row("Preflight", "OPTIONS", "service", handler=cors.preflight, public=True),
+    _row("ListenNotification", _GET, "service", "events", handler=listen.listen),
     _row("WriteGetObjectResponse", _POST, "service", "WriteGetObjectResponse"),
 )
 
@@ -162,6 +164,7 @@ _BUCKET: tuple[Iterable[Operation], ...] = (
     _row("PutBucketLogging", _PUT, "bucket", "logging", handler=access_logging.put_logging, body="xml"),
     _row("GetBucketNotificationConfiguration", _GET, "bucket", "notification", handler=notifications.get_notifications),
     _row("PutBucketNotificationConfiguration", _PUT, "bucket", "notification", handler=notifications.put_notifications, body="xml"),
+    _row("ListenBucketNotification", _GET, "bucket", "events", handler=listen.listen),
     _row("GetBucketAccelerateConfiguration", _GET, "bucket", "accelerate", handler=_empty("AccelerateConfiguration")),
     _row("PutBucketAccelerateConfiguration", _PUT, "bucket", "accelerate"),
     _row("GetBucketRequestPayment", _GET, "bucket", "requestPayment", handler=_empty("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")),

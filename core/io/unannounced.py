@@ -25,7 +25,7 @@ async def announced(body: Body, *, expected: int | None, limit: int, directory: 
     """
     held: list[bytes] = []
     size = 0
-    file: _Spool | None = None
+    file: Spool | None = None
     loop = asyncio.get_running_loop()
     try:
         while piece := await body.read():
@@ -35,7 +35,7 @@ async def announced(body: Body, *, expected: int | None, limit: int, directory: 
             held.append(piece)
             if size > PIECE:
                 if file is None:
-                    file = await loop.run_in_executor(None, _Spool, directory)
+                    file = await loop.run_in_executor(None, Spool, directory)
                 await loop.run_in_executor(None, file.writelines, held)
                 held = []
         if expected is not None and size != expected:
@@ -55,7 +55,7 @@ class Spooled:
 
     __slots__ = ("_file", "length", "trailer")
 
-    def __init__(self, file: _Spool, length: int, trailer: dict[str, str]) -> None:
+    def __init__(self, file: Spool, length: int, trailer: dict[str, str]) -> None:
         self._file = file
         self.length: int | None = length
         self.trailer = trailer
@@ -70,13 +70,13 @@ class Spooled:
         return piece
 
 
-class _Spool:
-    """A temporary file that is written once and then read once."""
+class Spool:
+    """A temporary file that is written once, and then read from its start after each `rewind`."""
 
     def __init__(self, directory: Path) -> None:
         directory.mkdir(parents=True, exist_ok=True)
         self._file: IO[bytes] = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115
-        cipher = Cipher(algorithms.AES(os.urandom(32)), modes.CTR(bytes(16)))
+        cipher = self._cipher = Cipher(algorithms.AES(os.urandom(32)), modes.CTR(bytes(16)))
         self._encrypt, self._decrypt = cipher.encryptor().update, cipher.decryptor().update
 
     @property
@@ -88,6 +88,7 @@ class _Spool:
 
     def rewind(self) -> None:
         self._file.seek(0)
+        self._decrypt = self._cipher.decryptor().update
 
     def read(self, size: int) -> bytes:
         return self._decrypt(self._file.read(size))

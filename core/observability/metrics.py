@@ -159,6 +159,7 @@ cdn_purges_queued = Metric("objstore_cdn_purges_queued", STATE, "Purges that are
 cdn_purge_lag = Metric("objstore_cdn_purge_lag_seconds", STATE, "Age of the oldest change that is not purged.", "cdn")
 events_delivered = Metric("objstore_events_delivered_total", COUNTER, "Events that a target accepted.", "target")
 read_events_dropped = Metric("objstore_read_events_dropped_total", COUNTER, "Events of reads that were dropped, because a queue was full or a server failed.")
+event_listeners = Metric("objstore_event_listeners", GAUGE, "Clients that are listening for events.")
 events_queued = Metric("objstore_events_queued", STATE, "Events waiting for delivery.", "target")
 events_dead = Metric("objstore_events_dead_letters", STATE, "Events that were given up.", "target")
 events_lag = Metric("objstore_events_lag_seconds", STATE, "Age of the oldest event waiting for delivery.", "target")

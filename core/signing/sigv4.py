@@ -42,6 +42,7 @@ def canonical_request(
     signed_headers: str,
     payload_hash: str,
     leave_out: bytes = b"",
+    sorts_values: bool = True,
 ) -> bytes:
     """The canonical request. `leave_out` names the query parameter holding the signature."""
     names = signed_headers.split(";")
@@ -49,7 +50,7 @@ def canonical_request(
     if " " in fields or "\t" in fields:
         fields = "".join([f"{name}:{_squeezed(headers.get(name, ''))}\n" for name in names])
     tail = f"{fields}\n{signed_headers}\n{payload_hash}".encode("latin-1", "replace")
-    query = canonical_query(raw_query, leave_out) if raw_query else b""
+    query = canonical_query(raw_query, leave_out, sorts_values) if raw_query else b""
     return b"%b\n%b\n%b\n%b" % (method.encode(), raw_path, query, tail)
 
 
@@ -57,7 +58,7 @@ def _squeezed(value: str) -> str:
     return _BLANKS.sub(" ", value.strip(" \t"))
 
 
-def canonical_query(raw_query: bytes, leave_out: bytes = b"") -> bytes:
+def canonical_query(raw_query: bytes, leave_out: bytes = b"", sorts_values: bool = True) -> bytes:
     """The query sorted by name and value, a name without value written `name=`."""
     pairs = []
     for piece in raw_query.split(b"&"):
@@ -67,7 +68,7 @@ def canonical_query(raw_query: bytes, leave_out: bytes = b"") -> bytes:
         name, value = _escaped(name), _escaped(value)
         if name != leave_out or not leave_out:
             pairs.append((name, value))
-    pairs.sort()
+    pairs.sort(key=None if sorts_values else lambda pair: pair[0])
     return b"&".join([name + b"=" + value for name, value in pairs])
 
 
@@ -142,8 +143,8 @@ def verify(
     """The signing key when the claim holds; `SignatureDoesNotMatch` when it does not."""
     key = signing_key(secret, claim.day, claim.region, claim.service)
     leave_out = b"X-Amz-Signature" if claim.is_query else b""
-    spellings = [(raw_path, raw_query)]
-    for path, query in spellings:
+    spellings = [(raw_path, raw_query, True)]
+    for path, query, sorts_values in spellings:
         canonical = canonical_request(
             method=method,
             raw_path=path,
@@ -152,12 +153,16 @@ def verify(
             signed_headers=claim.signed_headers,
             payload_hash=payload_hash,
             leave_out=leave_out,
+            sorts_values=sorts_values,
         )
         text = string_to_sign(claim.timestamp, key.scope, canonical)
         if hmac.compare_digest(key.sign(text), claim.signature):
             return key
         if len(spellings) == 1:
-            spellings += _other_spellings(raw_path, raw_query)
+            if raw_query.count(b"events=") > 1:
+                # MinIO's clients sign the values of this list in the order that they send them.
+                spellings.append((raw_path, raw_query, False))
+            spellings += [(*other, True) for other in _other_spellings(raw_path, raw_query)]
     raise SignatureDoesNotMatch(
         AWSAccessKeyId=claim.access_key,
         string_to_sign=text.decode("utf-8", "replace"),

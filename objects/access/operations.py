@@ -175,6 +175,11 @@ _LISTINGS = {
     "ListEvents": Operation(
         (Need("s3:GetBucketNotification"), Need("s3:ListBucketVersions")), _LISTING
     ),
+    # MinIO's. `objects.access.listening` adds to these.
+    "ListenBucketNotification": Operation(
+        (Need("s3:ListenBucketNotification"),), _keys("s3:prefix")
+    ),
+    "ListenNotification": Operation((Need("s3:ListenNotification"),), _keys("s3:prefix")),
     "PreviewLifecycle": Operation(
         (Need("s3:PutLifecycleConfiguration"), Need("s3:ListBucketVersions")), _LISTING
     ),
@@ -195,6 +200,7 @@ _BUCKETS = {
         ),
         _ACL | _BUCKET_TAGS | _keys("s3:locationconstraint s3:x-amz-object-ownership"),
     ),
+    "ForceDeleteBucket": Operation((Need("s3:DeleteBucket"), Need("s3:ForceDeleteBucket"))),
     "PutBucketAcl": _setting(Need("s3:PutBucketAcl"), keys=_ACL),
     "PutBucketOwnershipControls": _SET_OWNERSHIP,
     "DeleteBucketOwnershipControls": _SET_OWNERSHIP,  # back to the default

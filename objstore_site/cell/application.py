@@ -28,6 +28,7 @@ from core.observability import logs, metrics
 from core.observability.request_log import AccessLog
 from objects import blocking
 from objects.store import Store
+from objstore_events.listening import hub
 from objstore_namespace import front, membership, upkeep
 from objstore_namespace.directory import cells, tables
 from objstore_namespace.membership import Membership
@@ -104,6 +105,9 @@ class Application:
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
         await _refuse(send, scope["status"], "The request is too large or invalid to be forwarded.")
+
+    def end_streams(self) -> None:
+        hub.stop_all()
 
     async def wait_until_broken(self) -> None:
         await self._s3.write_health.wait_until_broken(self._store.lanes, self._s3.readiness)

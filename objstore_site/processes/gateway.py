@@ -271,6 +271,8 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
         broken.result()
     broken.cancel()
     watching.cancel()
+    if hasattr(application, "end_streams"):
+        application.end_streams()
     try:
         await asyncio.wait_for(connections.stop(), STOP_WITHIN_S)
     except TimeoutError:

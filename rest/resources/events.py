@@ -134,8 +134,8 @@ class EventTargetView(ApiView):
 
     @extend_schema(request=DestinationSerializer, responses=EventTargetSerializer)
     def put(self, request: Request, name: str) -> Response:
-        """Redefine a target. It keeps its queue, and its tenant, format and secret unless they
-        are given."""
+        """Redefine a target. It keeps its queue, and its tenant, format, secret and token
+        unless they are given."""
         return Response(
             _save(name, self.body(DestinationSerializer), self.identity.actor, update=True)
         )

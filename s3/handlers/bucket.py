@@ -9,9 +9,11 @@ from core.errors import (
 )
 from core.names import check_bucket_name
 from objects.services import buckets as bucket_service
+from objects.services.batches import force_delete
 from objects.store import Store
 from s3.handlers import acl
 from s3.handlers.settings import shown_bucket
+from s3.minio.refusals import FORCE_DELETE
 from s3.request.bodies import read_document
 from s3.request.subject import bucket_name
 from s3.shapes import buckets as shapes
@@ -52,8 +54,12 @@ def _arn_header(name: str) -> Header:
 
 
 async def delete_bucket(call: Call, store: Store) -> Reply:
-    """DELETE bucket, if nothing is in it; open uploads go with it."""
-    await bucket_service.delete(store, call.who, bucket_name(call))
+    """DELETE bucket, if nothing is in it or MinIO's header forces it; open uploads go with it."""
+    force = call.headers.get(FORCE_DELETE, "false").lower()
+    if force not in ("true", "false"):
+        raise InvalidArgument(f"{FORCE_DELETE} is true or false.", argument_name=FORCE_DELETE)
+    delete = force_delete.delete_with_contents if force == "true" else bucket_service.delete
+    await delete(store, call.who, bucket_name(call))
     return Reply(204, body=None)
 
 

@@ -31,6 +31,7 @@ from objects.values.validation import (
 )
 from s3.handlers.acl import acl_from_headers
 from s3.handlers.described import SYSTEM_HEADERS
+from s3.minio.refusals import refuse_snowball
 from s3.request.bodies import checksum_claim
 from s3.request.paging import number
 from s3.wire import Call
@@ -181,6 +182,7 @@ def put_draft(call: Call) -> Draft:
 
 def upload_draft(call: Call) -> Draft:
     """Read everything a CreateMultipartUpload says of the object to be."""
+    refuse_snowball(call)
     system, metadata = stored_headers(call.headers)
     return bodiless(
         call,

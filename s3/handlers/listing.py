@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from core.errors import InvalidArgument
 from objects.services.listings import listing
 from objects.store import Store
+from s3.minio import listing as with_metadata
 from s3.request.paging import limit, read_token, write_token
 from s3.request.subject import bucket_name, bucket_of
 from s3.shapes.buckets import Party
@@ -46,7 +47,7 @@ async def list_objects(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner,
-            others=_others(page, owner),
+            others=await _others(call, store, page, owner),
             marker=marker,
             next_marker=page.next if page.truncated and asked.delimiter else None,
             truncated=page.truncated,
@@ -83,7 +84,7 @@ async def list_objects_v2(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner,
-            others=_others(page, owner),
+            others=await _others(call, store, page, owner),
             count=len(page.entries) + len(page.prefixes),
             start_after=start_after,
             token=token,
@@ -119,7 +120,7 @@ async def list_object_versions(call: Call, store: Store) -> Reply:
             page.entries,
             page.prefixes,
             owner=owner,
-            others=_others(page, owner),
+            others=await _others(call, store, page, owner),
             key_marker=key_marker,
             version_id_marker=version_id_marker,
             next_markers=page.next if page.truncated else None,
@@ -132,11 +133,21 @@ def owner_of(bucket: BucketView) -> Party:
     return Party(canonical_id=bucket.canonical_id, display_name=bucket.display_name)
 
 
-def _others(page: listing.Page | listing.VersionPage, owner: Party | None) -> Others:
+async def _others(
+    call: Call, store: Store, page: listing.Page | listing.VersionPage, owner: Party | None
+) -> Others:
     others = {version: Party(*other).shown() for version, other in page.owners.items()}
     usual = owner.shown() if owner else ""
     for version, tiering in page.restores.items():
         others[version] = others.get(version, usual) + restore_status(tiering)
+    if with_metadata.is_wanted(call):
+        names: list[tuple[str, str | None]]
+        if isinstance(page, listing.Page):
+            names = [(row[0], None) for row in page.entries]
+        else:
+            names = [(row[0], row[1]) for row in page.entries]
+        for version, added in (await with_metadata.elements(call, store, names)).items():
+            others[version] = others.get(version, usual) + added
     return others
 
 

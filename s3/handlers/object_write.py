@@ -10,6 +10,7 @@ from s3.handlers.described import (
     version_header,
     written_headers,
 )
+from s3.minio import snowball
 from s3.request.subject import bucket_name, bucket_of, bypasses_governance, key_of, version_of
 from s3.wire import Call, Header, Reply
 
@@ -17,6 +18,8 @@ from s3.wire import Call, Header, Reply
 async def put_object(call: Call, store: Store) -> Reply:
     """PUT: keep the body as the latest version of the key."""
     draft = await drafts.with_acl(call, store, drafts.put_draft(call))
+    if draft.metadata and snowball.is_wanted(draft):
+        return await snowball.unpack(call, store, draft)
     written = await write.put(store, call.who, bucket_name(call), key_of(call), call.body, draft)
     return stored_reply(written, draft)
 

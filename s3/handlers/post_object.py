@@ -20,6 +20,7 @@ from s3.auth.post_policy import FormSignature, PostPolicy
 from s3.handlers import drafts
 from s3.handlers.described import SYSTEM_HEADERS
 from s3.handlers.object_write import stored_reply
+from s3.minio.refusals import refuse_form_fields
 from s3.request.form import Form
 from s3.request.subject import bucket_name, key_of
 from s3.shapes import xml
@@ -43,6 +44,7 @@ async def post_object(call: Call, store: Store) -> Reply:
     """POST bucket: authenticate the form, then store its file as a PUT of its fields would."""
     form = Form(call.body, call.headers.get("content-type", ""))
     fields = await form.read_fields()
+    refuse_form_fields(fields)
     if not fields.get("key"):
         raise InvalidArgument("The form needs a key field before its file.", argument_name="key")
     call.key = check_key(fields["key"])

@@ -24,8 +24,9 @@ _NO_QUERY: dict[str, str] = {}
 CONTROL_TAGS = b"/v20180820/tags/"
 # No name of a host is longer; strangers may send longer ones, which are not worth remembering.
 _HOST_LENGTH = 253 + len(":65535")
-# The one parameter that is a list, in the order it comes.
+# The parameters that are lists, in the order they come.
 TAG_KEYS = "tagKeys"
+_LISTS = frozenset({TAG_KEYS, "events"})
 
 
 class Hosts:
@@ -84,8 +85,12 @@ def bucket_of_arn(raw_path: bytes) -> str:
 
 def tag_keys(raw_query: bytes) -> list[str]:
     """Every value of `tagKeys`."""
+    return all_values(raw_query, b"tagKeys")
+
+
+def all_values(raw_query: bytes, wanted: bytes) -> list[str]:
     pairs = (piece.partition(b"=") for piece in raw_query.split(b"&"))
-    return [decode(value.replace(b"+", b" ")) for name, _, value in pairs if name == b"tagKeys"]
+    return [decode(value.replace(b"+", b" ")) for name, _, value in pairs if name == wanted]
 
 
 def parse_query(
@@ -109,7 +114,7 @@ def parse_query(
             query[name] = value
         elif name.startswith("X-Amz-"):
             raise AuthorizationQueryParametersError(f"{name} is given more than once.")
-        elif query[name] != value and name != TAG_KEYS and not is_ignored(name):
+        elif query[name] != value and name not in _LISTS and not is_ignored(name):
             raise InvalidArgument("A parameter has two values.", argument_name=name)
     return query
 

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from typing import NoReturn
 from xml.parsers import expat
 
-from core.errors import MalformedXML
+from core.errors import MalformedXML, OperationNotImplemented
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 # A thousand keys to delete may have 1,024 bytes each, and an `&` is written with five.
@@ -23,6 +23,13 @@ MAX_BYTES = 8 << 20
 MAX_ELEMENTS = 100_000
 MAX_DEPTH = 10
 TOO_LARGE = f"The XML body is too large; the limit is {MAX_BYTES >> 20} MiB ({MAX_BYTES} bytes)."
+# Elements that only MinIO has, in versioning and lifecycle documents.
+_OF_MINIO = frozenset(
+    (
+        "AllVersionsExpiration", "DelMarkerExpiration", "ExcludeFolders", "ExcludedPrefixes",
+        "ExpiredObjectAllVersions", "PurgeOnDelete",
+    )
+)  # fmt: skip
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 
 _SPECIAL = re.compile('[&<>"\x00-\x1f\x7f-\x9f\u2028\ud800-\udfff\ufffe\uffff]')
@@ -131,6 +138,8 @@ class Node:
         """Refuse children of any other name."""
         for child in self.children:
             if child.name not in names:
+                if child.name in _OF_MINIO:
+                    raise OperationNotImplemented(f"MinIO's <{child.name}> is not implemented.")
                 raise MalformedXML(f"<{child.name:.64}> is not allowed in <{self.name}>.")
 
 

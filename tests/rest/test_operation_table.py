@@ -105,7 +105,10 @@ def test_an_operation_needs_its_actions_and_has_its_keys(api, world, case):
 def test_every_operation_with_keys_or_several_actions_has_a_case():
     needing = {name for name, row in OPERATIONS.items() if row.keys or len(row.needs) > 1}
     # The replication protocol has tests of its own, in test_replication_access.py.
-    assert needing - {case.operation for case in CASES} == {"ReplicateObject", "ListReplicas"}
+    elsewhere = {"ReplicateObject", "ListReplicas"}
+    # So have MinIO's extensions, in tests/minio.
+    elsewhere |= {"ListenBucketNotification", "ListenNotification", "ForceDeleteBucket"}
+    assert needing - {case.operation for case in CASES} == elsewhere
 
 
 def test_every_s3_operation_that_is_not_public_has_a_row():

@@ -39,6 +39,8 @@ OWNER_IS_TOLD = {
     **{f"Get{name}": {404} for name in _UNSET},
     **{f"Put{name}": {400} for name in _UNSET},  # sent without a body
     "ReplicateObject": {400},
+    "ListenNotification": {400},  # sent without an event
+    "ListenBucketNotification": {400},
     "DeleteBucket": {409},
     "GetBucketTagging": {200, 404},
     "GetBucketOwnershipControls": {200, 404},
@@ -49,6 +51,7 @@ DENIED = (403, "AccessDenied")
 # What a stranger may do like anybody: these concern no bucket of anyone, or only a name.
 STRANGER_IS_TOLD = {
     "ListBuckets": (200, ""),
+    "ListenNotification": (400, "InvalidArgument"),
     "ListDirectoryBuckets": (501, "NotImplemented"),
     "WriteGetObjectResponse": (501, "NotImplemented"),
     "CreateBucket": (409, "BucketAlreadyExists"),

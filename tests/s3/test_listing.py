@@ -339,7 +339,7 @@ def test_deleted_keys_are_not_listed(s3, versioned) -> None:
 
 
 @pytest.mark.parametrize("asked", ["list-type=2&metadata=true", "versions&metadata=true"])
-def test_what_other_stores_add_to_listings_is_ignored(raw, s3, bucket, asked: str) -> None:
+def test_a_listing_with_metadata_has_the_same_keys(raw, s3, bucket, asked: str) -> None:
     s3.put_object(Bucket=bucket, Key="a", Body=b"")
 
     answer = raw("GET", f"/{bucket}?{asked}")

@@ -24,6 +24,8 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "ListBuckets": ("s3:ListAllMyBuckets",),
     "ListDirectoryBuckets": ("s3express:ListAllMyDirectoryBuckets",),
     "WriteGetObjectResponse": ("s3-object-lambda:WriteGetObjectResponse",),
+    "ListenNotification": ("s3:ListenNotification",),
+    "ListenBucketNotification": ("s3:ListenBucketNotification",),
     "ListTagsForResource": ("s3:ListTagsForResource",),
     "TagResource": ("s3:TagResource",),
     "UntagResource": ("s3:UntagResource",),

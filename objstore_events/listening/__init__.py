@@ -1,0 +1,1 @@
+"""Streams of events for clients that stay connected, such as `mc watch`."""
