@@ -68,6 +68,7 @@ def envelope(
 ) -> dict[str, Any]:
     """A record around the description of an object."""
     context, region = change.context or RequestContext("", ""), config().s3.region
+    agent = context.operation.partition(" ")[2] if " mc-mirror:" in context.operation else ""
     time = change.at.astimezone(UTC).isoformat(timespec="milliseconds")
     return {
         "eventVersion": "2.0",
@@ -92,7 +93,7 @@ def envelope(
             },
             "object": subject,
         },
-        "source": {"host": context.source_address, "port": "", "userAgent": ""},
+        "source": {"host": context.source_address, "port": "", "userAgent": agent},
     }
 
 

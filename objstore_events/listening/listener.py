@@ -29,6 +29,7 @@ from core.errors import (
     StoreError,
 )
 from core.names import MAX_KEY_BYTES
+from core.request_context import RequestContext
 from journal import changes
 from journal.changes import Change, ObjectChange, RowChange
 from journal.format import Place
@@ -267,7 +268,8 @@ class Listener:
                 subject.update(
                     minio_records.describe_metadata(version.headers, version.metadata or {})
                 )
-            visible = change if shows_actor else replace(change, context=None)
+            anonymous = change.context and RequestContext(change.context.operation, "")
+            visible = change if shows_actor else replace(change, context=anonymous)
             shown.append(
                 minio_records.envelope(visible, name, bucket.name, bucket.canonical_id, subject)
             )

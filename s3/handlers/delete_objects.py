@@ -7,6 +7,7 @@ from objects.services.versions import delete
 from objects.services.versions.delete import Entry
 from objects.store import Store
 from objects.values.draft import Conditions
+from s3.minio.mirroring import mark_deletion
 from s3.request.bodies import parsed, read_document
 from s3.request.subject import bucket_name, bypasses_governance
 from s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete
@@ -17,6 +18,7 @@ async def delete_objects(call: Call, store: Store) -> Reply:
     """POST ?delete: remove what may be removed and say per key what became of it."""
     asked = await parsed(parse_delete, await read_document(call, must_be_checked=True))
     entries = [_entry(entry, bypasses_governance(call)) for entry in asked.entries]
+    mark_deletion(call)
     outcomes = await delete.delete_many(store, call.who, bucket_name(call), entries)
     rows = list(map(_row, asked.entries, outcomes))
     return xml_reply(delete_result(rows, quiet=asked.quiet))

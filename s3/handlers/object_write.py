@@ -10,7 +10,7 @@ from s3.handlers.described import (
     version_header,
     written_headers,
 )
-from s3.minio import snowball
+from s3.minio import mirroring, snowball
 from s3.request.subject import bucket_name, bucket_of, bypasses_governance, key_of, version_of
 from s3.wire import Call, Header, Reply
 
@@ -43,6 +43,7 @@ def checksum_echo(checksum: Mapping[str, str] | None) -> list[Header]:
 
 async def delete_object(call: Call, store: Store) -> Reply:
     """DELETE: remove the version named, or the key's current one."""
+    mirroring.mark_deletion(call)
     deleted = await delete.delete(
         store,
         call.who,

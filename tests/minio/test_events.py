@@ -139,6 +139,14 @@ def test_a_stream_shows_only_what_may_be_read_and_ends_with_the_right(account, s
     assert account.access_key not in shown
 
 
+def test_a_deletion_by_mc_mirror_can_be_recognized(account, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"")
+    with listening(account, bucket) as stream:
+        account.client(user_agent_extra="mc-mirror:east/1").delete_object(Bucket=bucket, Key="k")
+
+        assert next(stream.records)["source"]["userAgent"] == "mc-mirror:east"
+
+
 def test_mc_mirrors_changes_as_they_happen(mc, s3, bucket, tmp_path):
     copy = tmp_path / "copy"
     s3.put_object(Bucket=bucket, Key="first", Body=b"1")
