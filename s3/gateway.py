@@ -40,7 +40,7 @@ from core.observability.request_log import AccessLog
 from objects.services.access_logs.delivery import is_logged
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
-from s3 import caching, edge
+from s3 import caching, edge, probes
 from s3.auth.gate import Gate
 from s3.auth.judgement import let_go, reconsider
 from s3.handlers import absent, cors
@@ -69,7 +69,6 @@ Send = Callable[[dict[str, Any]], Awaitable[None]]
 # What an error's answer reads away first, so that a client still sending gets to see it.
 _DRAIN_BYTES = 16 << 20
 _DRAIN_S = 5.0
-_TEXT: Header = (b"content-type", b"text/plain")
 _CLOSE: Header = (b"connection", b"close")
 _COUNTS = {
     "GetObject": metrics.get_objects,
@@ -106,7 +105,7 @@ class Gateway:
         self._log = access_log
         self.activity = Recorder()
         self.readiness = Readiness(store, settings.redis.url)
-        self._minio_health = minio_health.Health(store, self.readiness)
+        self._probes = probes.Probes(store, self.readiness, has_minio_routes=self._has_minio_routes)
         self._inflight_cap = settings.s3.inflight
         self._header_bytes = settings.limits.header_bytes
         self._retry_after_s = settings.s3.retry_after_s
@@ -119,7 +118,9 @@ class Gateway:
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
         call = _new_call(scope, self._identity.next())
-        if call.raw_path in _PROBES and self._is_probe(call, scope):
+        if call.raw_path in probes.PATHS and self._probes.is_probe(
+            call, scope["http_version"], self._names_bucket
+        ):
             await self._answer_probe(call, send)
             return
         self._inflight += 1
@@ -216,20 +217,8 @@ class Gateway:
     def close(self) -> Awaitable[None]:
         return self.readiness.close()
 
-    def _is_probe(self, call: Call, scope: Scope) -> bool:
-        """Whether this asks for the gateway's health, not for an object in a bucket's host."""
-        query = call.raw_query
-        if call.raw_path in minio_routes.HEALTH:
-            if not self._has_minio_routes:
-                return False
-            query = minio_routes.without_health_options(query)
-        if query or any(name in _NOT_OF_PROBES for name, _ in call.raw_headers):
-            return False  # a client that means a bucket
-        hosts = [value.decode("latin-1") for name, value in call.raw_headers if name == b"host"]
-        if len(hosts) > 1 or (not hosts and scope["http_version"] != "1.0"):
-            return False  # and no proper request either
-        is_bucket = any(self._hosts.bucket(host) or self._websites.bucket(host) for host in hosts)
-        return call.method in ("GET", "HEAD") and not is_bucket
+    def _names_bucket(self, host: str) -> bool:
+        return bool(self._hosts.bucket(host) or self._websites.bucket(host))
 
     def _aim(self, call: Call, scope: Scope) -> None:
         """Find out what the call is about, and which operation it means."""
@@ -383,17 +372,10 @@ class Gateway:
             self._log.add(call, status, duration_s, error)
 
     async def _answer_probe(self, call: Call, send: Send) -> None:
-        """`/health`, `/ready` and MinIO's equivalents."""
-        status, text = 200, b"OK"
-        if call.raw_path == b"/ready":
-            problems = await self.readiness.problems()
-            status, text = (503, "; ".join(problems).encode()) if problems else (200, b"READY")
-        elif call.raw_path in minio_routes.HEALTH:
-            status, text = await self._minio_health.status(call), b""
-        reply = Reply(status, [_TEXT, (b"cache-control", b"no-store")], text)
+        reply = await self._probes.answer(call)
         headers = self._headers(call, reply)
         await send({"type": "http.response.start", "status": reply.status, "headers": headers})
-        body = b"" if call.method == "HEAD" else text
+        body = b"" if call.method == "HEAD" else reply.body
         await send({"type": "http.response.body", "body": body, "more_body": False})
 
 
@@ -414,8 +396,6 @@ _UNMATCHED = Operation(
 )
 _UPLOADS = frozenset({"PutObject", "UploadPart"})
 _SAMPLED = frozenset({"GetObject", "HeadObject", "DeleteObject"})
-_PROBES = frozenset({b"/health", b"/ready", *minio_routes.HEALTH})
-_NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})
 
 
 class _ClientGone(Exception):

@@ -47,5 +47,5 @@ def refuse_scrape(call: Call) -> None:
     is_signed = call.query or call.headers.get("authorization", "").startswith("AWS")
     if routes.is_metrics(call.raw_path) and not is_signed:
         raise OperationNotImplemented(
-            "MinIO's metrics are not implemented. Scrape /metrics on the metrics port, 9091 by default."
+            "MinIO's metrics are not implemented. Scrape /metrics on the metrics port instead."
         )
