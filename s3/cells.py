@@ -1,4 +1,4 @@
-"""Which cell of a namespace serves an S3, website, IAM or STS request.
+"""Which cell of a namespace serves an S3, website, IAM, STS or MinIO admin request.
 
 Nothing is authenticated here. The local gateway refuses a request that cannot be understood.
 """
@@ -17,6 +17,10 @@ from objstore_namespace.routing import Destination, Router
 from objstore_namespace.transport.forwarding import Scope, Send, peek_body
 from s3 import edge
 from s3.matching import is_ignored
+from s3.minio import routes as minio_routes
+from s3.minio.admin import calls as minio_calls
+from s3.minio.admin.wire import Query
+from s3.minio.admin.wire import error_reply as minio_error_reply
 from s3.query import api as query_api
 from s3.query import wire as query_wire
 from s3.render import Envelope, Identity, error_reply, finished
@@ -38,6 +42,7 @@ class S3Routing:
             WebsiteHosts(settings.websites),
         )
         self._retry_after_s = settings.s3.retry_after_s
+        self._has_minio_routes = settings.s3.minio_routes
         self._identity = Identity()
         # The bucket that each Host header names; None for path style.
         self._by_host: dict[bytes, str | None] = {}
@@ -45,6 +50,7 @@ class S3Routing:
             "domains": settings.s3.domains,
             "website_domains": settings.websites.domains,
             "website_hosts": settings.websites.hosts,
+            "minio_routes": settings.s3.minio_routes,
         }
 
     def is_known_local(self, router: Router, scope: Scope) -> bool:
@@ -53,13 +59,15 @@ class S3Routing:
                 bucket = self._by_host.get(value, "")
                 if bucket is None:
                     bucket = scope["raw_path"][1:64].partition(b"/")[0].decode("latin-1")
-                return bucket in router.local
+                return bucket in router.local and (bucket != "minio" or not self._is_minios(scope))
         return False
 
     async def locate(
         self, router: Router, here: Membership, scope: Scope, receive: Receive
     ) -> tuple[Destination, Receive]:
         headers, own = dict(scope["headers"]), Destination(here.cell)
+        if self._is_minios(scope):
+            return await _of_minio_route(router, here, scope), receive
         try:
             bucket, key = self._subject(scope, headers)
         except StoreError:
@@ -85,6 +93,8 @@ class S3Routing:
         request_id = self._identity.next()
         if scope["raw_path"] == b"/" and _is_query(scope):
             reply = query_wire.error_reply(error, "iam", request_id)
+        elif minio_routes.is_admin(scope["raw_path"]) and self._is_minios(scope):
+            reply = minio_error_reply(error, request_id)
         else:
             reply = error_reply(
                 error,
@@ -98,6 +108,24 @@ class S3Routing:
         await send(
             {"type": "http.response.body", "body": b"" if scope["method"] == "HEAD" else reply.body}
         )
+
+    def _is_minios(self, scope: Scope) -> bool:
+        """Whether the request is for one of MinIO's routes, and not for a bucket named `minio`."""
+        path = scope["raw_path"]
+        if not (self._has_minio_routes and path.startswith(minio_routes.PREFIX)):
+            return False
+        headers = dict(scope["headers"])
+        host = headers.get(b"host", b"").decode("latin-1").strip()
+        if _EDGE in headers or self._websites.bucket(host) or self._hosts.bucket(host):
+            return False
+        # As in the gateway, a signed request for a probe's or a scraper's path means the bucket.
+        query, authorization = scope["query_string"], headers.get(b"authorization")
+        if path in minio_routes.HEALTH:
+            is_plain = authorization is None and not minio_routes.without_health_options(query)
+            return is_plain and scope["method"] in ("GET", "HEAD")
+        if minio_routes.is_metrics(path):
+            return not (query or (authorization or b"").startswith(b"AWS"))
+        return minio_routes.is_admin(path)
 
     def _subject(self, scope: Scope, headers: dict[bytes, bytes]) -> tuple[str | None, str | None]:
         raw_host, path = headers.get(b"host", b""), scope["raw_path"]
@@ -117,9 +145,10 @@ class S3Routing:
 def with_addressing(settings: Config, sent: dict[str, Any]) -> Config:
     """The settings with another cell's `S3Routing.extra`."""
     websites = {"domains": tuple(sent["website_domains"]), "hosts": tuple(sent["website_hosts"])}
+    has_minio_routes = sent.get("minio_routes", False)
     return replace(
         settings,
-        s3=replace(settings.s3, domains=tuple(sent["domains"])),
+        s3=replace(settings.s3, domains=tuple(sent["domains"]), minio_routes=has_minio_routes),
         websites=replace(settings.websites, **websites),  # type: ignore[arg-type]
     )
 
@@ -135,6 +164,22 @@ def _names_no_subresource(scope: Scope) -> bool:
 
 def _is_query(scope: Scope) -> bool:
     return scope["method"] == "POST" or b"Action=" in scope["query_string"]
+
+
+async def _of_minio_route(router: Router, here: Membership, scope: Scope) -> Destination:
+    """Changes of identities go to the directory, and quotas to their bucket's home."""
+    own, route = Destination(here.cell), minio_calls.find(scope["method"], scope["raw_path"])
+    if route is None:
+        return own
+    if not route.is_for_bucket:
+        is_read = scope["method"] == "GET"
+        return own if is_read else Destination(here.directory, changes_identities=True)
+    try:
+        bucket = Query(scope["query_string"]).get("bucket")
+    except StoreError:
+        return own
+    found = await router.of_bucket(here, bucket)
+    return own if found is None else found._replace(standby="")
 
 
 async def _of_query(

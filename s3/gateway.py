@@ -207,6 +207,7 @@ class Gateway:
         other = copy.copy(self)
         other._hosts, other._gate = target.Hosts(settings.s3.domains), Gate(settings.s3)
         other._websites = website.WebsiteHosts(settings.websites)
+        other._has_minio_routes = settings.s3.minio_routes
         return other
 
     @property
@@ -232,11 +233,12 @@ class Gateway:
         if (site := self._websites.bucket(host)) is not None:
             call.operation, call.bucket = website.OPERATION, site
             return
+        is_minio_path = self._is_minio_path(call.raw_path, host)
+        if is_minio_path and minio_routes.is_admin(call.raw_path):
+            call.operation = minio_admin.OPERATION  # which parses the query: its names can repeat
+            return
         call.query = target.parse_query(call.raw_query, is_ignored)
-        if self._is_minio_path(call.raw_path, host):
-            if minio_routes.is_admin(call.raw_path):
-                call.operation = minio_admin.OPERATION
-                return
+        if is_minio_path:
             minio_health.refuse_scrape(call)
         if call.query:
             hoisted.restore(call)

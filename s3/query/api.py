@@ -78,7 +78,7 @@ async def serve(call: Call, store: Store) -> Reply:
         claims = await _verify(parameters["WebIdentityToken"])
         result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
     else:
-        caller = await _authenticated(call, store, service, body)
+        caller = await authenticated(call, store, service, body)
         if not is_change(action):
             result = await store.ask(_run, caller, keys, action, parameters)
         else:
@@ -86,7 +86,8 @@ async def serve(call: Call, store: Store) -> Reply:
     return wire.success(service, action, result, call.request_id)
 
 
-async def _authenticated(call: Call, store: Store, service: str, body: bytes) -> Caller:
+async def authenticated(call: Call, store: Store, service: str, body: bytes) -> Caller:
+    """The caller, once its signature is verified and its rate limits admit the request."""
     try:
         caller = call.caller = await authenticate(call, store, service, body)
     except StoreError:

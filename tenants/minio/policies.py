@@ -5,11 +5,12 @@ A tenant's policy with the name of one of MinIO's five built-in policies takes t
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.errors import InvalidArgument
+from core.errors import AccessDenied, InvalidArgument
 from tenants.iam import entities, permissions, policies
 from tenants.iam.actors import Actor, change
 from tenants.iam.built_in import MINIO_BUILT_IN
@@ -17,6 +18,7 @@ from tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
 from tenants.minio import names, rights
 from tenants.minio.translation import Finding, translate
 from tenants.models import AccountUser
+from tenants.policy.parser import VERSIONS
 
 _Holder = AccountUser | IamGroup
 
@@ -53,14 +55,16 @@ def put(actor: Actor, name: str, document: str, *, exact: bool = False) -> Seque
     arn = _own_arn(actor, name) if present is None or is_new else present.arn
     actor.require(operation, arn, entities.facts_of(present))
     translation = translate(document).require_exact() if exact else translate(document)
-    if present is not None and present.document == translation.document:
-        return translation.findings
     text, source = translation.document, translation.source
+    if present is not None and present.document == text:
+        stored = present.versions[present.default_version].get("source")
+        if present.is_built_in or stored == source:
+            return translation.findings
     if is_new:
         policies.create(actor, name, text, source=source)
     else:
         policies.add_version(actor, arn, text, is_default=True, drop_oldest=True, source=source)
-    if present is not None and present.is_built_in:
+    if present is not None and present.is_built_in and name in MINIO_BUILT_IN:
         for model in (AccountUser, IamGroup):
             for holder in policies.holders(actor.tenant, model, present.arn):
                 permissions.detach(actor, model, holder.name, present.arn)
@@ -140,6 +144,21 @@ def attachments(actor: Actor) -> Attachments:
         {group.name: names.of_policies(group) for group in groups},
         {user.name: sorted(one.group.name for one in user.memberships.all()) for user in users},
     )
+
+
+def combined(actor: Actor, user: AccountUser) -> str:
+    """The managed policies of a user and its groups as one document; empty if that is denied."""
+    holders = [user, *IamGroup.objects.filter(memberships__user=user)]
+    arns = sorted({arn for holder in holders for arn in holder.attached_policies})
+    statements = []
+    for arn in [MINIO_BUILT_IN["consoleAdmin"].arn] if user.is_root else arns:
+        try:
+            document = _info(actor, policies.resolve(actor.tenant, arn)).document
+        except AccessDenied:
+            return ""
+        listed = json.loads(document).get("Statement") or []
+        statements += listed if isinstance(listed, list) else [listed]
+    return json.dumps({"Version": VERSIONS[0], "Statement": statements})
 
 
 def _apply(

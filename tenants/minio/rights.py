@@ -46,9 +46,10 @@ def for_change(actor: Actor, name: str, *, is_own: bool = False) -> Actor:
     return for_reading(actor, name, is_own=is_own)
 
 
-def require_account_reading(actor: Actor, name: str) -> None:
-    """Raise unless the actor may read figures about the whole tenant."""
-    for_reading(actor, name).require("GetAccountSummary")
+def require(actor: Actor, name: str) -> None:
+    """Raise unless the actor has the action `admin:NAME`, for which IAM has no equivalent."""
+    if actor.caller is not None and not for_reading(actor, name).is_administrator:
+        raise AccessDenied(f"{actor.caller.arn} is not authorized to perform admin:{name}.")
 
 
 def _grants(policy: Policy, action: str, context: Context) -> bool:

@@ -7,7 +7,7 @@ own user, or the root for an actor without a caller.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -18,14 +18,15 @@ from core.errors import AccessDenied, InvalidArgument
 from tenants import audit, credentials
 from tenants.iam import entities, limits
 from tenants.iam.actors import Actor, change
-from tenants.iam.models import ServiceAccount
-from tenants.minio import names, rights, users
+from tenants.iam.models import IamSession, ServiceAccount
+from tenants.minio import names, policies, rights, users
 from tenants.minio.translation import Finding, is_blank, translate
 from tenants.models import AccessKey, AccountUser
 from tenants.values import Issued
 
 KIND = "service account"
 PER_USER = 1000
+MAX_LISTED_SESSIONS = 10_000
 MAX_NAME_LENGTH, MAX_DESCRIPTION_LENGTH = 64, 1000
 
 
@@ -53,6 +54,8 @@ class AccountInfo:
     name: str
     description: str
     expires_at: datetime | None
+    # From `describe`: the managed policies of the parent and its groups, as one document.
+    inherited_policy: str = ""
 
 
 @change
@@ -119,7 +122,8 @@ def remove(actor: Actor, access_key: str) -> None:
 def describe(actor: Actor, access_key: str) -> AccountInfo:
     """One service account. `NoSuchEntity` if the tenant has none with this id."""
     actor = rights.for_reading(actor, "ListServiceAccounts", is_own=_owns(actor, access_key))
-    return _info(_find(actor, access_key, "ListAccessKeys"))
+    key = _find(actor, access_key, "ListAccessKeys")
+    return replace(_info(key), inherited_policy=policies.combined(actor, key.user))
 
 
 def listing(actor: Actor, parent: str | None) -> tuple[str, list[AccountInfo]]:
@@ -138,6 +142,26 @@ def listing_of_all(actor: Actor) -> dict[str, list[AccountInfo]]:
     by_parent: dict[str, list[AccountInfo]] = {user.name: [] for user in found}
     for key in _keys(actor):
         by_parent.setdefault(key.user.name, []).append(_info(key))
+    return by_parent
+
+
+def sessions_of(actor: Actor, parents: Sequence[str]) -> dict[str, list[AccountInfo]]:
+    """The temporary credentials of parents that `listing` or `listing_of_all` has returned."""
+    found = IamSession.objects.filter(
+        user__tenant=actor.tenant, user__name__in=parents, role=None, expires_at__gt=clock.now()
+    )
+    by_parent: dict[str, list[AccountInfo]] = {}
+    for session in found.select_related("user").order_by("-created")[:MAX_LISTED_SESSIONS]:
+        info = AccountInfo(
+            access_key=session.id,
+            parent=session.user.name,
+            enabled=True,
+            policy=session.policy,
+            name="",
+            description="",
+            expires_at=session.expires_at,
+        )
+        by_parent.setdefault(info.parent, []).append(info)
     return by_parent
 
 

@@ -207,7 +207,7 @@ class _Translator:
             names = sorted(self._named(actions.ADMIN)) if covers_all else []
         else:
             names = ["admin:*" if one == "*" else one for one in self._actions]
-            names = [one for one in names if not one.lower().startswith("s3:")]
+            names = sorted(one for one in names if not one.lower().startswith("s3:"))
         for name in list(names):
             if not (self._is_deny or name.lower().startswith("admin:")):
                 names.remove(name)

@@ -10,6 +10,7 @@ from datetime import datetime
 
 from django.db.models import Q
 
+from core import clock
 from core.errors import AccessDenied, DeleteConflict, InvalidArgument
 from tenants import credentials
 from tenants.iam import entities
@@ -47,6 +48,8 @@ def put(actor: Actor, name: str, secret: str, *, enabled: bool = True) -> None:
     else:
         actor.require("UpdateAccessKey", user.arn, entities.facts_of(user))
         require_outliving(actor, key.expires_at)
+        if key.expires_at is not None and key.expires_at <= clock.now():
+            raise InvalidArgument(f"The access key {name} has expired. Delete it first.")
         credentials.ensure(user, actor.name, key_id=name, secret=secret)
     _set_status(actor, user, enabled)
 

@@ -1,23 +1,72 @@
-"""The entry of MinIO's admin API."""
+"""The entry of MinIO's admin API: authenticates a call, runs it and encrypts what MinIO does."""
 
 from __future__ import annotations
 
-import orjson
+from collections.abc import Callable
+from typing import Any
 
-from core.errors import OperationNotImplemented, StoreError
+import orjson
+from django.db import transaction
+
+from core import minio_payload
+from core.errors import ServiceUnavailable, StoreError
+from core.io.streams import read_all
+from objects.services.reports.readiness import Readiness
 from objects.store import Store
+from s3.minio.admin import calls, usage, wire
+from s3.minio.admin.wire import Query, Request, Route
+from s3.query.api import MAX_BODY_BYTES, authenticated
+from s3.query.authentication import usable
 from s3.wire import Call, Operation, Reply
+from tenants.callers import load_caller
+from tenants.iam.actors import Actor, connection_keys, lock_tenant
+from tenants.principal import Caller
 
 
 async def serve(call: Call, store: Store) -> Reply:
-    raise OperationNotImplemented("This call of MinIO's admin API is not implemented.")
+    route = calls.find(call.method, call.raw_path)
+    if route is None:
+        raise calls.refusal(call.raw_path)
+    body = await read_all(call.body, MAX_BODY_BYTES)
+    caller = await authenticated(call, store, "s3", body)
+    query = Query(call.raw_query)
+    query.refuse_others(route.parameters)
+    if route.encrypted in ("request", "both"):
+        body = await minio_payload.decrypt_async(body, caller.secret)
+    keys = connection_keys(call.peer, call.secure, call.headers)
+
+    def run(current: Caller) -> Any:
+        actor = Actor.of_caller(current, keys)
+        return route.handler(Request(actor, query, body, call.headers.get("host", "")))
+
+    if call.method == "GET":
+        result = await store.ask(run, caller)
+    else:
+        result = await store.control(_change, route, caller, run)
+    if route.handler is usage.server_info and await Readiness(store, "").storage_problem():
+        raise ServiceUnavailable("The store cannot take writes. Run `objstore cluster status`.")
+    if result is None:
+        return Reply(route.empty_status, [], b"")
+    content = orjson.dumps(result, option=orjson.OPT_UTC_Z)
+    if route.encrypted in ("reply", "both"):
+        sealed = await minio_payload.encrypt_async(content, caller.secret)
+        return Reply(200, [(b"content-type", b"application/octet-stream")], sealed)
+    return Reply(200, list(wire.JSON), content)
 
 
 def error_reply(call: Call, error: StoreError) -> Reply:
-    body = {"Code": error.code, "Message": error.message, "RequestId": call.request_id}
-    return Reply(error.status, [(b"content-type", b"application/json")], orjson.dumps(body))
+    return wire.error_reply(error, call.request_id)
 
 
+@transaction.atomic
+def _change(route: Route, caller: Caller, run: Callable[[Caller], Any]) -> Any:
+    """The caller is read again, since its permissions may have been revoked while it waited."""
+    if not route.is_for_bucket:
+        lock_tenant(caller.tenant_id)
+    return run(usable(load_caller(caller.key_id)))
+
+
+# `serve` authenticates, because the signature covers the body.
 OPERATION = Operation(
     name="MinioAdmin",
     method="",

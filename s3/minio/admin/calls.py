@@ -1,0 +1,46 @@
+"""The table of the admin calls that are served, and what to use instead of the others."""
+
+from __future__ import annotations
+
+import re
+
+from core.errors import OperationNotImplemented
+from s3.minio.admin import policies, service_accounts, usage, users
+from s3.minio.admin.wire import Route
+
+ROUTES = users.ROUTES | policies.ROUTES | service_accounts.ROUTES | usage.ROUTES
+
+_PATH = re.compile(r"/minio/admin/v[34]/(.*)", re.S)
+# The first pattern that is found in the path applies.
+_INSTEAD = {
+    r"/kms/": "`objstore kms`",
+    r"/(background-)?heal|/healthinfo|/obdinfo|/inspect-data": (
+        "`objstore doctor` and `objstore cluster verify`"
+    ),
+    r"/storageinfo|/pools/|/rebalance/": "`objstore cluster status` and `objstore drive`",
+    r"/site-replication/|/replication/": "`objstore replication`",
+    r"-remote-target": "`objstore remote`",
+    r"/tier": "`objstore tier`",
+    r"/idp-config/openid|/idp/openid": "`objstore oidc`",
+    r"/import-(iam|bucket-metadata)": "`objstore import`",
+    r"/export-(iam|bucket-metadata)": "`objstore backup`",
+    r"-job": "`objstore jobs`",
+    r"/temporary-account-info|/revoke-tokens": "`objstore session`",
+    r"/accountinfo": "`objstore usage`",
+    r"/trace|/log$": "`objstore access_log`",
+    r"config": "the OBJSTORE_ settings, and `objstore events` for notification targets",
+    r"/metrics|/bandwidth|/top/": "the Prometheus metrics",
+}
+
+
+def find(method: str, raw_path: bytes) -> Route | None:
+    """The route of a request for the admin API, if it is served."""
+    match = _PATH.fullmatch(raw_path.decode("latin-1"))
+    return ROUTES.get(f"{method} {match[1]}") if match else None
+
+
+def refusal(raw_path: bytes) -> OperationNotImplemented:
+    """The error for a call that is not served."""
+    path = raw_path.decode("latin-1")
+    instead = next((f" Use {text}." for one, text in _INSTEAD.items() if re.search(one, path)), "")
+    return OperationNotImplemented(f"objstore does not serve this admin call of MinIO.{instead}")
