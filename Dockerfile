@@ -28,8 +28,8 @@ ENV PATH=/opt/objstore/.venv/bin:$PATH \
 # Drives and keys of the home; made here so that fresh named volumes belong to the store's user.
 RUN install -d -o objstore -g objstore /var/lib/objstore/keys /var/lib/objstore/run \
     /var/lib/objstore/drives/node-1 /var/lib/objstore/drives/node-2 /var/lib/objstore/drives/node-3
-# For `server /data`, as in MinIO's image.
-RUN install -d -o objstore -g objstore /data /data1 /data2 /data3 /data4
+# For `server /data`, as in MinIO's image, whose users mount certificates at /root/.minio/certs.
+RUN install -d -o objstore -g objstore /data /data1 /data2 /data3 /data4 && chmod 711 /root
 COPY deploy/entrypoint.sh /usr/local/bin/objstore-entrypoint
 USER objstore
 EXPOSE 9000 9001 9091 9101

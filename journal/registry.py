@@ -135,6 +135,7 @@ EXEMPT = {
     "failed_request": "History only.",
     "feed_cursor": "Positions mean nothing in a rebuilt database; consumers resync.",
     "iam_session": "Clients request new temporary credentials.",
+    "import_identity": "Without a row, an import reports the identity and leaves it alone.",
     "import_item": "Running the import again finds what is missing.",
     "import_run": "Running the import again finds what is missing.",
     "import_version": "Without a row, follow mode keeps a version that the source has deleted.",

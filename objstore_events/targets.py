@@ -36,7 +36,7 @@ from objstore_events.senders import SENDERS, Destination, Send, SendFailed
 from tenants import accounts, audit
 from tenants.keyring import keyring
 
-_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,63}")
 _REDIS_SCHEMES = ("redis", "rediss", "unix")
 _SCHEMES = {
     "webhook": ("http", "https"),
@@ -59,8 +59,7 @@ def add(
 
     Also returns a webhook's signing secret, which is generated unless it is given.
     """
-    if not _NAME.fullmatch(name):
-        raise InvalidArgument("A target's name has 1 to 64 letters, digits and characters from ._-")
+    check(name, kind, destination)
     target = find(name) if update else EventTarget(name=name)
     target.kind, target.address = kind, _checked_host(kind, destination)
     if format is not None and format not in EventTarget.Format.values:
@@ -91,6 +90,13 @@ def add(
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already an event target named {name}.") from None
     return target, destination.secret
+
+
+def check(name: str, kind: str, destination: Destination) -> None:
+    """Raise `InvalidArgument` unless these make a valid target."""
+    if not _NAME.fullmatch(name):
+        raise InvalidArgument("A target's name has 1 to 64 letters, digits and characters from ._-")
+    _checked_host(kind, destination)
 
 
 def sharing_warning(target: EventTarget) -> str | None:

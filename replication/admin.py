@@ -10,6 +10,7 @@ from objstore_django.admin_base import ReadOnlyAdmin, actor
 from replication import links
 from replication.models import (
     Import,
+    ImportedIdentity,
     ImportedVersion,
     ImportItem,
     Link,
@@ -73,6 +74,13 @@ class PlainReplicaAdmin(ReadOnlyAdmin):
 class ImportAdmin(ReadOnlyAdmin):
     list_display = ("remote", "tenant", "copied_versions", "copied_bytes", "created", "finished")
     search_fields = ("remote__name",)
+
+
+@admin.register(ImportedIdentity)
+class ImportedIdentityAdmin(ReadOnlyAdmin):
+    list_display = fields = ("name", "kind", "tenant", "remote")
+    list_select_related = ("remote", "tenant")
+    search_fields = ("name",)
 
 
 @admin.register(ImportedVersion)

@@ -233,6 +233,9 @@ class Import(models.Model):
     state = models.JSONField(
         default=dict, db_default={}, help_text="A dry run's plan, or the passes of follow mode."
     )
+    identities = models.JSONField(
+        default=dict, db_default={}, help_text="Their source, how many came, and the findings."
+    )
     finish_requested = models.DateTimeField(null=True, blank=True)
     created = models.DateTimeField(db_default=Now())
     finished = models.DateTimeField(null=True, blank=True)
@@ -259,6 +262,30 @@ class ImportedVersion(models.Model):
 
     def __str__(self) -> str:
         return self.id.hex
+
+
+class ImportedIdentity(models.Model):
+    """A user, group, policy or service account from a remote. Imports change no others."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    remote = models.ForeignKey(Remote, on_delete=models.CASCADE, db_constraint=False)
+    tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, db_constraint=False)
+    kind = models.TextField()
+    name = models.TextField()
+    local_id = models.TextField(help_text="Tells it from a later one of the same name.")
+    fingerprint = models.TextField(help_text="A keyed hash of what was last applied.")
+
+    class Meta:
+        db_table = "import_identity"
+        verbose_name_plural = "imported identities"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["remote", "tenant", "kind", "name"], name="import_identity_once"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
 
 
 class ImportItem(models.Model):

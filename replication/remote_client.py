@@ -7,6 +7,7 @@ import io
 import ssl
 from collections.abc import Callable, Iterator
 from functools import partial
+from http.client import responses
 from typing import Any
 from xml.etree import ElementTree
 
@@ -73,6 +74,7 @@ class RemoteClient:
             ("boto3", "botocore.config", "botocore.httpsession", "botocore.awsrequest"),
         )
         self._name = f"The remote {remote.name}"
+        self._remote, self.secret = remote, secret_of(remote)
         self._http = http.URLLib3Session(
             verify=ssl.get_default_verify_paths().cafile or True,
             timeout=(CONNECT_S, ANSWER_S),
@@ -83,7 +85,7 @@ class RemoteClient:
             endpoint_url=remote.endpoint,
             region_name=remote.region,
             aws_access_key_id=remote.access_key,
-            aws_secret_access_key=secret_of(remote),
+            aws_secret_access_key=self.secret,
             config=config.Config(
                 retries={"total_max_attempts": 2},
                 signature_version="s3v4",
@@ -130,8 +132,26 @@ class RemoteClient:
             recent = [following, *recent[:100]]
             parameters = {n: v for n, v in parameters.items() if n not in markers} | following
 
+    def get_path(self, path: str) -> bytes:
+        """The answer to a signed GET that is not an S3 operation. `path` may have a query."""
+        return deadline.call(self._name, partial(self._get_path, path), timeout_s=ANSWER_S)
+
     def close(self) -> None:
         self._http.close()
+
+    def _get_path(self, path: str) -> bytes:
+        auth, keys = map(importlib.import_module, ("botocore.auth", "botocore.credentials"))
+        request = self._awsrequest.AWSRequest("GET", self._remote.endpoint.rstrip("/") + path)
+        key = keys.Credentials(self._remote.access_key, self.secret)
+        auth.S3SigV4Auth(key, "s3", self._remote.region).add_auth(request)
+        response = self._send(request.prepare())
+        if (status := response.status_code) != 200:
+            error: Any = {
+                "Error": {"Code": str(status), "Message": responses.get(status, "")},
+                "ResponseMetadata": {"HTTPStatusCode": status},
+            }
+            raise ClientError(error, path.partition("?")[0].rpartition("/")[2])
+        return bytes(response.content)
 
     def _invoke(self, operation: str, parameters: Json) -> Json:
         try:

@@ -11,7 +11,7 @@ DIFFERS = 3
 
 
 def differs(report: Mapping[str, Any]) -> bool:
-    return bool(report["problems"].keys() - {"extra", "pending"})
+    return bool(report["problems"].keys() - {"extra", "pending", "note"})
 
 
 def report_text(report: Mapping[str, Any]) -> str:

@@ -21,6 +21,8 @@ from objstore_site.server import directories, variables
 
 _ADDRESS = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]*)):([0-9]{1,5})", re.ASCII)
 _EVERY_INTERFACE = "0.0.0.0"
+# Compose files mount certificates below it, and our image runs as another user.
+_MINIO_IMAGE_HOME = Path("/root")
 
 
 def main() -> int:
@@ -88,14 +90,29 @@ def _address(service: str, text: str | None) -> dict[str, RawValue]:
 
 
 def _certificate(named: Path | None) -> dict[str, RawValue]:
-    directory = named or Path(os.path.expanduser("~/.minio/certs"))
-    files = {"CERT": directory / "public.crt", "KEY": directory / "private.key"}
-    if named is None and not any(map(os.path.lexists, files.values())):
+    directory = named or _default_certificates()
+    if directory is None:
         return {}
+    files = {"CERT": directory / "public.crt", "KEY": directory / "private.key"}
     for file in files.values():
         if not os.access(file, os.R_OK):
             raise Complaint(f"TLS needs {file}, which is missing or cannot be read.")
     return {f"OBJSTORE_TLS_{kind}_FILE": RawValue(str(f), str(f)) for kind, f in files.items()}
+
+
+def _default_certificates() -> Path | None:
+    """The first of MinIO's directories that has a certificate, or may hide one from this user."""
+    for home in (Path(os.path.expanduser("~")), _MINIO_IMAGE_HOME):
+        directory = home / ".minio" / "certs"
+        if any(os.path.lexists(directory / name) for name in ("public.crt", "private.key")):
+            return directory
+        for path in (directory.parent, directory):
+            if os.path.isdir(path) and not os.access(path, os.X_OK):
+                raise Complaint(
+                    f"{path} may hold a certificate, but user {os.getuid()} cannot read it."
+                    " Change its owner, or remove it to serve without TLS."
+                )
+    return None
 
 
 def _parser() -> argparse.ArgumentParser:

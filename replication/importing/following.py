@@ -12,6 +12,7 @@ from core import clock
 from jobs.step import NotYet
 from replication.errors import reason_of
 from replication.importing.run import Importer, list_buckets
+from replication.importing.services import Services
 from replication.inventory import Report
 from replication.models import Import
 from replication.remote_client import CLIENT_ERRORS, RemoteClient
@@ -20,12 +21,12 @@ PAUSE_S = 3.0
 _OUTAGE_WAIT_S = 10.0
 
 
-def steps(run: Import, client: RemoteClient) -> Generator[bool]:
+def steps(run: Import, client: RemoteClient, services: Services) -> Generator[bool]:
     """As `Importer.steps`. Between two passes it raises `NotYet`."""
     while not run.finished:
         if not run.state.get("began") or _must_give_way(run):
             _begin(run, client)
-        with closing(Importer(run, client).steps()) as of_pass:
+        with closing(Importer(run, client, services).steps()) as of_pass:
             for is_idle in of_pass:
                 yield is_idle
                 if _must_give_way(run):

@@ -26,8 +26,18 @@ from objects import blocking
 from objects.access.authorization import check_standing
 from replication import inventory, remotes
 from replication.errors import Refused, reason_of
-from replication.importing import copying, selection, settings, versions
+from replication.importing import (
+    copying,
+    findings,
+    iam_export,
+    identity_sources,
+    quotas,
+    selection,
+    settings,
+    versions,
+)
 from replication.importing.copying import Copier, is_temporary, source_answers
+from replication.importing.services import Services
 from replication.importing.versions import RemoteVersion
 from replication.inventory import Entry, Report
 from replication.models import Import, Remote
@@ -54,11 +64,18 @@ def start(
     dry_run: bool = False,
     follow: bool = False,
     finish: bool = False,
+    identities: bool = False,
+    identities_file: bytes | None = None,
 ) -> tuple[Import, Job]:
     """Queue an import of these buckets, or of all. The tenant defaults to the remote's.
 
-    `follow` and `finish` join the import that follows this remote, if there is one.
+    `follow` and `finish` join the import that follows this remote, if there is one. With
+    `identities`, each pass also brings those of MinIO's admin API. Those of `identities_file` are
+    brought before this returns, so that no row has to hold their secrets.
     """
+    if identities and identities_file is not None:
+        raise InvalidRequest("Take the identities from the admin API or from a file, not both.")
+    export = None if identities_file is None else iam_export.parse(identities_file)
     if dry_run and (follow or finish):
         raise InvalidRequest("A dry run neither follows nor finishes.")
     remote = remotes.find(remote_name)
@@ -75,6 +92,8 @@ def start(
             for name in names:
                 client.list_objects_v2(Bucket=name, MaxKeys=1)
             names = names or list_buckets(client)
+            if identities:
+                identity_sources.fetch(client)
     except CLIENT_ERRORS as error:
         raise InvalidRequest(f"Cannot list the buckets of {remote.name}: {error}") from error
     is_following = follow or finish
@@ -83,7 +102,7 @@ def start(
     run.mode = Import.Mode.FOLLOW if is_following else mode
     run.state = {"all_buckets": not buckets}
     # A worker of an earlier release would take any run of its own job type for a plain copy.
-    family = IMPORT if run.mode == Import.Mode.COPY else IMPORT_PASSES
+    family = IMPORT if run.mode == Import.Mode.COPY and not identities else IMPORT_PASSES
     with transaction.atomic():
         if is_following and (running := _following(remote)) is not None:
             if (buckets and names != running.buckets) or (tenant and owner != running.tenant):
@@ -94,6 +113,8 @@ def start(
         else:
             run.save()
             audit.record(actor, "import.start", remote.name, tenant=owner.name, buckets=len(names))
+        if identities or export is not None:
+            identity_sources.choose(run, export)
         if finish:
             # Each request needs a pass that begins after it.
             if run.finish_requested is not None:
@@ -128,18 +149,23 @@ def describe(run: Import) -> dict[str, Any]:
     is_open = run.finished is None
     synced = run.state.get("synced")
     synced_at = datetime.fromisoformat(synced) if synced else None
-    report = run.state.get("last_report", run.report) if is_open else run.report
+    report = Report(**(run.state.get("last_report", run.report) if is_open else run.report))
+    is_dry = run.mode == Import.Mode.DRY_RUN
     return {
         "remote": run.remote.name,
         "tenant": run.tenant.name,
         **{name: getattr(run, name) for name in shown},
-        **asdict(Report(**report)),
+        **asdict(report),
         "mode": run.mode,
         "pending_bytes": (is_open and run.items.aggregate(all=Sum("size"))["all"]) or 0,
         "plan": [{"bucket": name, **one} for name, one in run.state.get("plan", {}).items()],
         "synced_at": synced_at,
         "behind_s": (clock.now() - synced_at).total_seconds() if synced_at and is_open else None,
         "finish_requested": run.finish_requested,
+        "is_data_complete": None
+        if is_open or is_dry
+        else not findings.concern_data(report.problems),
+        "identities": run.identities.get("counts"),
     }
 
 
@@ -149,8 +175,8 @@ class Importer:
     The run's row holds its positions, so that the report and the positions move together.
     """
 
-    def __init__(self, run: Import, client: RemoteClient) -> None:
-        self._run, self._client = run, client
+    def __init__(self, run: Import, client: RemoteClient, services: Services) -> None:
+        self._run, self._client, self._services = run, client, services
         self._report = Report(**run.report)
         self._principal = Principal(delegating.of_root(run.tenant_id))
         self._copier = Copier(run, client, self._principal, self._report)
@@ -181,6 +207,9 @@ class Importer:
                 )
                 if not (has_advanced or copier.is_busy):
                     if self._compared[0] == len(run.buckets):
+                        yield from identity_sources.steps(
+                            run, self._client, self._services, self._report
+                        )
                         is_over = True
                         self._end()
                     else:
@@ -275,8 +304,13 @@ class Importer:
                 left_out.append(("versioning", f"It is {versioning} at the source, but not here."))
             if self._run.mode == Import.Mode.FOLLOW:
                 left_out += settings.only_here(self._client, bucket)
-            for setting, reason in left_out:
-                self._report.add("setting", bucket=name, detail=f"{setting}: {reason}")
+            found = [(findings.SETTING, f"{setting}: {reason}") for setting, reason in left_out]
+            carry_notifications = self._services.carry_notifications
+            found += carry_notifications(self._client, bucket, _ACTOR, is_dry=self._is_dry)
+            if settings.is_minio(self._client, name):
+                found += quotas.carry(self._client, bucket, _ACTOR, is_dry=self._is_dry)
+            for problem, detail in found:
+                self._report.add(problem, bucket=name, detail=detail)
 
     def _prepared(self, name: str, versioning: str | None, phase: str) -> BucketView:
         bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)

@@ -37,7 +37,6 @@ Json = dict[str, Any]
 # Settings that are reported if the source has them.
 _LEFT_BEHIND = {
     "replication": "get_bucket_replication",
-    "notifications": "get_bucket_notification_configuration",
     "website": "get_bucket_website",
     "access logging": "get_bucket_logging",
 }
@@ -132,14 +131,15 @@ def carry(
 def _is_same(document: Document, stored: str) -> bool:
     """MinIO lists a policy's actions and resources in another order each time."""
     if isinstance(document, BucketPolicy):
-        return bool(_sorted(json.loads(document.text)) == _sorted(json.loads(stored)))
+        return bool(in_order(json.loads(document.text)) == in_order(json.loads(stored)))
     return document.dumps() == stored
 
 
-def _sorted(value: Any) -> Any:
+def in_order(value: Any) -> Any:
+    """A JSON value with its names and lists sorted, for comparing policies."""
     if isinstance(value, dict):
-        return {name: _sorted(value[name]) for name in sorted(value)}
-    return sorted(map(_sorted, value), key=repr) if isinstance(value, list) else value
+        return {name: in_order(value[name]) for name in sorted(value)}
+    return sorted(map(in_order, value), key=repr) if isinstance(value, list) else value
 
 
 def only_here(client: Any, bucket: BucketView) -> Iterator[tuple[str, str]]:
@@ -167,6 +167,11 @@ def _convert(
     if _is_minio(client, details):
         text = minio_policy.translate(text, report)
     return None if text is None else BucketPolicy.loads(text, bucket.name)
+
+
+def is_minio(client: Any, bucket: str) -> bool:
+    """Only MinIO is sent requests of its admin API, which S3 would take for reads of objects."""
+    return _is_minio(client, _read(client, _READ_BY["versioning"], bucket)[1])
 
 
 def _is_minio(client: Any, details: Json) -> bool:

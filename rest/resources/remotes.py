@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import base64
+
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from objstore_namespace.importing import start
 from replication import remotes
 from replication.importing import run as importing
 from replication.models import Import, Remote
@@ -49,6 +52,20 @@ class NewImportSerializer(ImportSourceSerializer):
     dry_run = serializers.BooleanField(default=False, help_text="Only report; change nothing.")
     follow = serializers.BooleanField(default=False, help_text="Keep up with the source.")
     finish = serializers.BooleanField(default=False, help_text="End `follow` with a last pass.")
+    identities = serializers.BooleanField(
+        default=False, help_text="Also MinIO's users, groups, policies and service accounts."
+    )
+    identities_file = serializers.CharField(
+        required=False,
+        write_only=True,
+        help_text="`mc admin cluster iam export`'s file, in Base64.",
+    )
+
+    def validate_identities_file(self, text: str) -> bytes:
+        try:
+            return base64.b64decode("".join(text.split()), validate=True)
+        except ValueError:
+            raise serializers.ValidationError("This is not Base64.") from None
 
 
 class ImportSerializer(ImportSourceSerializer):
@@ -60,6 +77,12 @@ class ImportSerializer(ImportSourceSerializer):
     )
     behind_s = serializers.FloatField(allow_null=True)
     finish_requested = serializers.DateTimeField(allow_null=True)
+    is_data_complete = serializers.BooleanField(
+        allow_null=True, help_text="Once finished: no finding is about an object or a whole bucket."
+    )
+    identities = serializers.DictField(
+        child=serializers.IntegerField(), allow_null=True, help_text="How many of each kind came."
+    )
     id = serializers.UUIDField()
     copied_versions = serializers.IntegerField()
     copied_bytes = serializers.IntegerField()
@@ -125,8 +148,5 @@ class ImportListView(ApiView):
     def post(self, request: Request) -> Response:
         """Start importing the given buckets of a remote, or all of them."""
         given = self.body(NewImportSerializer)
-        modes = {name: given[name] for name in ("dry_run", "follow", "finish")}
-        run, _ = importing.start(
-            given["remote"], given["buckets"], given["tenant"], self.identity.actor, **modes
-        )
+        run, _ = start(**given, actor=self.identity.actor)
         return Response(importing.describe(run), status=202)

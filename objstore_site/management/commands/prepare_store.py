@@ -19,9 +19,13 @@ from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
 from buckets.default_policy import apply_setting
-from core.config import Config, config
+from core.config import Config, config, environment
+from core.errors import StoreError
 from core.namespace import JOINED_FILE
 from jobs import partitions
+from objstore_events import targets
+from objstore_events.models import EventTarget
+from objstore_events.senders import Destination
 from objstore_namespace.directory import tables
 from objstore_namespace.models import Namespace
 from objstore_site import functions
@@ -33,6 +37,7 @@ from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
+from objstore_site.server import variables, webhooks
 from storage_nodes.cluster import default_policy
 from storage_nodes.models import Drive
 from storage_nodes.policy import policy
@@ -103,6 +108,8 @@ class Command(BaseCommand):
                 credentials.write(home.credentials, dict.fromkeys(SHARED, "") | known | own)
                 return  # only the directory changes identities
         access_key, secret_key = _first_key(current, known)
+        if current.cluster.minio_webhooks:
+            _register_webhooks(current.cluster.tenant)
         admin_user = _admin_name(current, known)
         password, hashed = _admin(current, known, admin_user)
         wanted = {
@@ -157,6 +164,24 @@ def _first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
         told = keys.ensure(root, ACTOR, key_id=key_id, secret=secret).access_key
     served = keys.present(root, told)
     return (served.access_key, served.secret_key) if served else ("", "")
+
+
+def _register_webhooks(tenant: str) -> None:
+    """Make the targets of MinIO's variables what these say. One that exists keeps its tenant."""
+    for name, webhook in webhooks.enabled(variables.gather(environment())).items():
+        exists = EventTarget.objects.filter(name=name).exists()
+        try:
+            targets.add(
+                name,
+                "webhook",
+                Destination(url=webhook.url, token=webhook.token),
+                tenant=None if exists else tenant,
+                format="minio",
+                update=exists,
+                actor=ACTOR,
+            )
+        except StoreError as error:
+            raise CommandError(f"MINIO_NOTIFY_WEBHOOK_*_{name}: {error.message}") from None
 
 
 def _api_token(current: Config, known: dict[str, str]) -> str:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from objstore_site.local.complaint import Complaint
-from objstore_site.server import directories, variables
+from objstore_site.server import command, directories, variables, webhooks
 
 
 def test_ranges_expand_with_their_padding():
@@ -54,3 +54,29 @@ def test_credentials_come_from_files_as_editors_save_them(tmp_path, encoding):
 def test_a_variable_that_protects_something_is_not_passed_over(name):
     with pytest.raises(Complaint, match=name):
         variables.settings({name: "on"})
+
+
+def test_only_enabled_webhooks_become_targets():
+    given = {
+        "MINIO_NOTIFY_WEBHOOK_ENABLE": "on",
+        "MINIO_NOTIFY_WEBHOOK_ENDPOINT": "http://a.test/",
+        "MINIO_NOTIFY_WEBHOOK_ENDPOINT_IDLE": "http://b.test/",
+        "MINIO_NOTIFY_WEBHOOK_QUEUE_DIR": "/queue",
+    }
+    assert webhooks.enabled(given) == {"_": webhooks.Webhook("http://a.test/", "")}
+    assert variables.ignored(given) == list(given)[2:]
+    with pytest.raises(Complaint, match="MINIO_NOTIFY_WEBHOOK_ENDPOINT_B "):
+        variables.settings({"MINIO_NOTIFY_WEBHOOK_ENABLE_B": "on"})
+
+
+def test_certificates_are_found_where_minios_image_has_them(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path / "elsewhere"))
+    monkeypatch.setattr(command, "_MINIO_IMAGE_HOME", tmp_path)
+    (certs := tmp_path / ".minio" / "certs").mkdir(parents=True)
+    assert command._certificate(None) == {}
+    with monkeypatch.context() as patched, pytest.raises(Complaint, match="cannot read it"):
+        patched.setattr(command.os, "access", lambda path, mode: path != certs)
+        command._certificate(None)
+    for name in ("public.crt", "private.key"):
+        (certs / name).touch()
+    assert command._certificate(None)["OBJSTORE_TLS_KEY_FILE"].text == str(certs / "private.key")

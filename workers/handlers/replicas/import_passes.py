@@ -8,6 +8,7 @@ from typing import Any
 
 from jobs.catalogue import IMPORT_PASSES
 from jobs.step import Step
+from objstore_namespace.importing import SERVICES
 from replication.importing import following
 from replication.importing.run import Importer
 from replication.models import Import
@@ -23,7 +24,11 @@ def import_passes(subject: str, cursor: Any, context: Context) -> Iterator[Step]
         return
     with closing(RemoteClient(run.remote)) as client:
         is_following = run.mode == Import.Mode.FOLLOW
-        steps = following.steps(run, client) if is_following else Importer(run, client).steps()
+        steps = (
+            following.steps(run, client, SERVICES)
+            if is_following
+            else Importer(run, client, SERVICES).steps()
+        )
         with closing(steps):
             for is_idle in steps:
                 yield Step(done=run.copied_versions, cursor=run.position if is_idle else None)

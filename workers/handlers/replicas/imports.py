@@ -8,6 +8,7 @@ from typing import Any
 
 from jobs.catalogue import IMPORT
 from jobs.step import Step
+from objstore_namespace.importing import SERVICES
 from replication.importing.run import Importer
 from replication.models import Import
 from replication.remote_client import RemoteClient
@@ -22,7 +23,7 @@ def imports(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     with (
         closing(RemoteClient(run.remote)) as client,
-        closing(Importer(run, client).steps()) as steps,
+        closing(Importer(run, client, SERVICES).steps()) as steps,
     ):
         for is_idle in steps:
             # Without a cursor the time slice does not end, which would cancel a piece.

@@ -1,6 +1,7 @@
 """`manage.py import REMOTE [BUCKET...]`."""
 
 import json
+import sys
 from argparse import BooleanOptionalAction
 from typing import Any
 
@@ -9,9 +10,13 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from core.errors import StoreError
 from core.wording import counted
 from objstore_django.commands import ACTOR, table
-from replication.importing import progress
-from replication.importing.run import describe, start
+from objstore_namespace.importing import start
+from replication.importing import iam_export, progress
+from replication.importing.run import describe
 from replication.report_text import DIFFERS, differs, report_text
+
+# The exit status of --finish if all objects are here, but not all settings or identities.
+SETTINGS_DIFFER = 4
 
 
 class Command(BaseCommand):
@@ -36,13 +41,29 @@ class Command(BaseCommand):
             ("--finish", "End --follow with a last pass. Stop writes to the source first."),
         ):
             modes.add_argument(flag, action="store_true", help=text)
+        sources = parser.add_mutually_exclusive_group()
+        sources.add_argument(
+            "--identities",
+            action="store_true",
+            help="Also import MinIO's users, groups, policies and service accounts.",
+        )
+        sources.add_argument(
+            "--identities-file",
+            metavar="ZIP",
+            help="Take them from the file of `mc admin cluster iam export`; - is standard input.",
+        )
         parser.add_argument("--json", action="store_true", help="Print JSON.")
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
-            modes = {name: options[name] for name in ("dry_run", "follow", "finish")}
+            modes = {name: options[name] for name in ("dry_run", "follow", "finish", "identities")}
             run, job = start(
-                options["remote"], options["buckets"], options["tenant"], ACTOR, **modes
+                options["remote"],
+                options["buckets"],
+                options["tenant"],
+                ACTOR,
+                identities_file=_read(options["identities_file"]),
+                **modes,
             )
             self.stderr.write(f"Started job {job.id}. It continues if you stop waiting.", str)
             if options["wait"]:
@@ -63,5 +84,25 @@ class Command(BaseCommand):
                 f"Copied {counted(run.copied_versions, 'version')}, {run.copied_bytes:,} bytes."
             )
             self.stdout.write(report_text(result))
+        if options["wait"] and not options["json"] and result["identities"] is not None:
+            counts = ", ".join(f"{kind}: {count}" for kind, count in result["identities"].items())
+            self.stdout.write(f"Identities: {counts or 'none'}.")
+        elif options["wait"] and not options["json"] and not options["buckets"]:
+            self.stderr.write("MinIO's users and keys come only with --identities.", str)
+        if differs(result) and result["is_data_complete"]:
+            raise CommandError(
+                "All objects are here, but not every setting or identity could be carried over.",
+                returncode=SETTINGS_DIFFER if options["finish"] else DIFFERS,
+            )
         if differs(result):
             raise CommandError("Not everything could be carried over.", returncode=DIFFERS)
+
+
+def _read(file: str | None) -> bytes | None:
+    if file is None:
+        return None
+    try:
+        with sys.stdin.buffer if file == "-" else open(file, "rb") as opened:
+            return opened.read(iam_export.MAX_ARCHIVE_BYTES + 1)
+    except OSError as error:
+        raise CommandError(f"Cannot read {file}: {error.strerror}.") from None
