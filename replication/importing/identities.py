@@ -68,13 +68,17 @@ class IdentityImporter:
         yield from self._remove_all(ACCOUNT, accounts, service_accounts.remove)
         yield from self._remove_all(USER, export.users, users.remove)
         for name, text in export.policies.items():
-            yield self._policy(name, text)
+            self._policy(name, text)
+            yield
         for name, group in export.groups.items():
-            yield self._group(name, group)
+            self._group(name, group)
+            yield
         for name, user in export.users.items():
-            yield self._user(name, user, memberships.get(name, []))
+            self._user(name, user, memberships.get(name, []))
+            yield
         for name, account in accounts.items():
-            yield self._account(name, account)
+            self._account(name, account)
+            yield
         yield from self._remove_all(GROUP, export.groups, groups.remove)
         yield from self._remove_all(POLICY, export.policies, policies.remove)
         for name in export.external:

@@ -21,7 +21,8 @@ class Records:
     """An identity is `owned` while the very one that an import created exists."""
 
     def __init__(self, remote: Remote, tenant: Tenant) -> None:
-        self._tenant, self._scope = tenant, {"remote": remote, "tenant": tenant}
+        self._tenant = tenant
+        self._scope: dict[str, Any] = {"remote": remote, "tenant": tenant}
         rows = ImportedIdentity.objects.filter(**self._scope)
         self._rows = {(row.kind, row.name): row for row in rows}
 
@@ -58,7 +59,7 @@ class Records:
             entity = entities.lookup(self._tenant, _MODELS[kind], name)
             return entity and str(entity.pk)
         key = AccessKey.objects.filter(pk=name).first() if limits.is_storable(name) else None
-        return key and f"{key.user_id}/{key.created.timestamp():.3f}"
+        return f"{key.user_id}/{key.created.timestamp():.3f}" if key else None
 
 
 def _fingerprints(name: str, state: object) -> Iterator[str]:

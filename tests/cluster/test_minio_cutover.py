@@ -13,14 +13,12 @@ import pytest
 import requests
 from botocore.exceptions import BotoCoreError, ClientError
 
-from benchmarks.peers import INSTALLED, Server
-from objstore_site.local import programs
 from tests.s3.accounts import client_for
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.mc import Mc
+from tests.support.minio import ROOT, ROOT_VARIABLES, Minio
 from tests.support.webhook import webhook
 
-ROOT = ("minio-root", "minio-root-secret")
 KEYS = {
     name: (name, f"{name}-secret-key")
     for name in ("app", "backup", "reader", "retired", "frozen", "late", "gone")
@@ -39,30 +37,6 @@ POLICIES = {
     ],
     "backup": [statement("Allow", "GetObject", "data/*")],
 }
-
-
-class Minio:
-    """One drive, which it can serve at one address after another."""
-
-    def __init__(self, cleanup, variables):
-        if failure := programs.fetch(INSTALLED / "minio-server", ["minio-server"]):
-            pytest.skip(f"NOT TESTED: conda-forge gave no minio-server: {failure}")
-        self.server = Server(INSTALLED / "minio-server", cleanup)
-        self.server.environment |= variables | {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
-
-    def start(self, port):
-        def is_ready():
-            with suppress(BotoCoreError, ClientError):
-                return client_for(url, *ROOT).list_buckets()
-
-        url = f"http://127.0.0.1:{port}"
-        self.process = self.server.spawn("minio", "server", f"--address=127.0.0.1:{port}", "drive")
-        wait_for(is_ready, "MinIO")
-        return url
-
-    def stop(self):
-        self.process.terminate()
-        self.process.wait()
 
 
 class ServerStore(LocalStore):
@@ -184,8 +158,6 @@ def test_an_application_goes_on_with_its_key_after_minio_is_replaced(tmp_path, c
     mc = Mc(tmp_path)
     of_variables, stored = (cleanup.enter_context(webhook()) for _ in range(2))
     variables = {
-        "MINIO_ROOT_USER": ROOT[0],
-        "MINIO_ROOT_PASSWORD": ROOT[1],
         "MINIO_NOTIFY_WEBHOOK_ENABLE": "on",
         "MINIO_NOTIFY_WEBHOOK_ENDPOINT": of_variables.url,
         "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN": "first-token",
@@ -205,7 +177,7 @@ def test_an_application_goes_on_with_its_key_after_minio_is_replaced(tmp_path, c
     home = Path(tempfile.mkdtemp(prefix="objstore-test-"))
     home.chmod(0o755)
     cleanup.callback(shutil.rmtree, home, ignore_errors=True)
-    store = ServerStore(home, SMALL | variables)
+    store = ServerStore(home, SMALL | ROOT_VARIABLES | variables)
     cleanup.callback(store.stop)
     store.skip_migrations()
     (home / "run").mkdir(exist_ok=True)  # marks the directory as a store's home

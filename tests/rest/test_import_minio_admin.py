@@ -1,0 +1,93 @@
+"""What an import takes from a real MinIO's admin API, and from the file that mc exports."""
+
+import io
+import json
+from contextlib import ExitStack
+
+import pytest
+from django.core.management import call_command
+
+from buckets import control
+from buckets.configuration.notifications import Notifications
+from buckets.models import Bucket
+from core.errors import InvalidRequest
+from objstore_events.models import EventTarget
+from objstore_namespace import importing
+from replication.importing.run import describe
+from replication.models import Import
+from replication.report_text import differs
+from tenants.models import AccessKey
+from tests.rest.replicating import add_remote
+from tests.support.mc import Mc
+from tests.support.minio import ROOT, Minio
+from tests.support.webhook import webhook
+from workers.handlers.replicas.import_passes import import_passes
+
+pytestmark = pytest.mark.cluster
+
+READER = ("minio-reader", "reader-secret")
+
+
+@pytest.fixture(scope="module")
+def source(site, tmp_path_factory):
+    with ExitStack() as cleanup:
+        receiver, mc = cleanup.enter_context(webhook()), Mc(tmp_path_factory.mktemp("mc"))
+        variables = {"ENABLE_HOOK": "on", "ENDPOINT_HOOK": receiver.url}
+        minio = Minio(cleanup, {f"MINIO_NOTIFY_WEBHOOK_{n}": v for n, v in variables.items()})
+        mc.alias("old", url := minio.start(minio.server.ports[0]), *ROOT)
+        for bucket in ("by-root", "by-reader"):
+            mc.run("mb", f"old/{bucket}")
+            mc.run("quota", "set", f"old/{bucket}", "--size=1GiB")
+            mc.run("event", "add", f"old/{bucket}", "arn:minio:sqs::HOOK:webhook")
+        mc.run("admin", "user", "add", "old", *READER)
+        mc.run("admin", "policy", "attach", "old", "readwrite", "--user", READER[0])
+        mc.run(
+            "admin", "accesskey", "create", "old", "--access-key=of-root", "--expiry-duration=48h"
+        )
+        yield mc, url
+
+
+def completed(run):
+    list(import_passes(str(run.id), None, None))
+    run.refresh_from_db()
+    return describe(run)
+
+
+def test_a_dry_run_finds_what_the_import_then_carries_once(api, source):
+    mc, url = source
+    mc.run("admin", "cluster", "iam", "export", "old")
+    arguments = ["import", add_remote(url, *ROOT), "by-root", f"--tenant={api.tenant.name}"]
+    arguments += [f"--identities-file={mc.directory}/old-iam-info.zip", "--no-wait", "--json"]
+
+    def run(*flags):
+        call_command(*arguments, *flags, stdout=(output := io.StringIO()), stderr=io.StringIO())
+        return completed(Import.objects.get(id=json.loads(output.getvalue())["id"]))
+
+    def keys():
+        found = AccessKey.objects.filter(pk__in=["of-root", READER[0]])
+        return {key.id: (key.user.is_root, key.expires_at is not None) for key in found}
+
+    dry = run("--dry-run")
+    assert (keys(), EventTarget.objects.exists()) == ({}, False)
+    real = run()
+
+    assert (dry["findings"], dry["identities"]) == (real["findings"], real["identities"])
+    assert ["has a token" in one["detail"] for one in real["findings"]] == [True]
+    assert not differs(real)
+    assert keys() == {"of-root": (True, True), READER[0]: (False, False)}
+    assert Bucket.objects.get(name="by-root").quota_bytes == 1 << 30
+    (rule,) = control.get("by-root").configuration.get(Notifications).rules
+    assert (rule.target, run()["findings"]) == ("HOOK", [])
+    EventTarget.objects.get(name="HOOK", tenant=api.tenant, format="minio").delete()
+
+
+def test_a_key_without_admin_rights_is_told_what_it_cannot_read(api, source):
+    remote = add_remote(source[1], *READER)
+    with pytest.raises(InvalidRequest, match="admin:ExportIAM"):
+        importing.start(remote, ["by-reader"], api.tenant.name, "test", identities=True)
+
+    result = completed(importing.start(remote, ["by-reader"], api.tenant.name, "test")[0])
+
+    found = [(one["problem"], one["detail"].partition(":")[0]) for one in result["findings"]]
+    assert found == [("setting", "notifications"), ("note", "quota")]
+    assert (result["is_data_complete"], result["identities"]) == (True, None)
