@@ -119,6 +119,8 @@ def visible_keys(tenant_id: UUID, bucket_id: UUID | None, caller: Caller | None)
     mine = Q(access_key__user__tenant_id=caller.tenant_id)
     if not caller.is_root:
         mine &= Q(user_id=caller.user_id)
+    if caller.key_policy is not None:  # the user's other keys may have more rights
+        mine &= Q(access_key_id=caller.key_id)
     names = {slot: name for name, slot in TEMP_URL_KEYS.items()}
     return {
         names[row.slot]: open_key(row.id, bytes(row.secret)).decode("latin-1")

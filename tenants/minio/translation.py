@@ -206,7 +206,8 @@ class _Translator:
             covers_all = Patterns(self._patterns()).matches("/") != self._not_resource
             names = sorted(self._named(actions.ADMIN)) if covers_all else []
         else:
-            names = ["admin:*" if one == "*" else one for one in self._actions]
+            everything = "*" if self._is_deny else "admin:*"
+            names = [everything if one == "*" else one for one in self._actions]
             names = sorted(one for one in names if not one.lower().startswith("s3:"))
         for name in list(names):
             if not (self._is_deny or name.lower().startswith("admin:")):
