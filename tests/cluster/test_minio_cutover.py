@@ -19,6 +19,8 @@ from tests.support.mc import Mc
 from tests.support.minio import ROOT, ROOT_VARIABLES, Minio
 from tests.support.webhook import webhook
 
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
+
 KEYS = {
     name: (name, f"{name}-secret-key")
     for name in ("app", "backup", "reader", "retired", "frozen", "late", "gone")

@@ -7,6 +7,7 @@ from django.core.management import call_command
 
 from core.names import random_hex
 from tenants import credentials
+from tests.rest.logins import logged_in
 
 SECRET = " a chosen secret "
 
@@ -44,3 +45,13 @@ def test_commands_read_the_secret_from_a_file(api, key_id, tmp_path, noun):
         arguments += ["--tenant", api.tenant.name, "--allow", "read"]
     call_command(*arguments, stdout=io.StringIO())
     assert secret_of(key_id) == SECRET
+
+
+def test_the_dashboard_takes_both_and_never_echoes_a_refused_secret(api, key_id):
+    browser = logged_in(api)
+    form = {"user": api.user.pk, "access_key": key_id, "secret_key": SECRET}
+    browser.post("/ui/access/keys/new/", form)
+    assert secret_of(key_id) == SECRET
+    refused = browser.post("/ui/access/keys/new/", form).text
+    assert "already an access key" in refused
+    assert SECRET.strip() not in refused

@@ -278,7 +278,7 @@ def test_versions_and_markers_keep_the_order_of_the_listing(source, history):
     def answer(call):
         if "versions" in call.query:
             return 200, {}, f"<ListVersionsResult>{rows}</ListVersionsResult>".encode()
-        if call.key:
+        if call.key == "k":
             return 200, {}, b"<Tagging/>" if "tagging" in call.query else b"x"
         return source.front.forward(call)
 
