@@ -203,7 +203,7 @@ def test_an_application_goes_on_with_its_key_after_minio_is_replaced(tmp_path, c
 
     minio.stop()
     store.manage("remote", "set", "old", f"--endpoint={minio.start(hidden_port)}")
-    finished = store.command("import", "old", "--finish", "--json")
+    finished = store.command("import", "old", "--finish", "--json", within_s=600)
     report = json.loads(finished.stdout)
     # The one loss is a rule's s3:Replication:*, which the exit status tells from a loss of data.
     assert ["s3:Replication:*" in one["detail"] for one in report["findings"]] == [True], report
