@@ -76,7 +76,7 @@ def _add(attachment: Attachment, wanted: list[tuple[str, str, str]]) -> None:
         waiting = due().filter(**place)
         if waiting.count() + len(wanted) > MAX_BACKLOG:
             # It takes over from the oldest, so that an outage stays visible.
-            oldest = waiting.order_by("due").values("due", "failures", "last_error").first()
+            oldest = waiting.order_by("due", "id").values("due", "failures", "last_error").first()
             place |= dict(oldest or {})
             waiting.delete()
             Purge.objects.create(scope=Scope.BUCKET, reason="many changes", **place)
