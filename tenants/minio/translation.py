@@ -140,6 +140,10 @@ class _Translator:
             return []
         if "*" in self._actions and not self._not_action:
             if self._resources and (self._not_resource or "*" not in self._patterns()):
+                if not self._is_deny:
+                    # MinIO ignores the resource here, but whoever wrote one meant a limit.
+                    self._note('"*" allows only its resources, not all buckets and admin calls')
+                    return list(self._on_s3())
                 self._note('as at MinIO, the action "*" applies to all buckets and to admin calls')
             self._resources, self._not_resource = ["*"], False
         return [*self._on_s3(), *self._on_other_services()]

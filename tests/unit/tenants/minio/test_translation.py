@@ -76,11 +76,17 @@ def test_bucket_actions_match_the_name_with_a_slash(pattern, action, resource, m
     assert allows(translated(ALL, statement("Deny", "s3:*", pattern)), action, resource) != matches
 
 
-def test_the_star_action_ignores_its_resource_and_says_so():
+def test_an_allow_of_the_star_action_stays_within_its_resource():
     policy = translated(statement("Allow", "*", "other/*"))
-    assert allows(policy, "s3:GetObject")
-    assert allows(policy, "admin:CreateUser")
+    assert allows(policy, "s3:GetObject", "other/k")
+    assert not allows(policy, "s3:GetObject")
+    assert not allows(policy, "admin:CreateUser")
     assert "all buckets" in str(policy.findings[0])
+    assert allows(translated(statement("Allow", "*")), "admin:CreateUser")
+
+
+def test_a_deny_of_the_star_action_ignores_its_resource():
+    assert not allows(translated(ALL, statement("Deny", "*", "other/*")), "s3:GetObject")
 
 
 @pytest.mark.parametrize(("resource", "is_admin"), [("*", True), ("b/*", False)])
