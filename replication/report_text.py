@@ -16,7 +16,11 @@ def differs(report: Mapping[str, Any]) -> bool:
 
 def report_text(report: Mapping[str, Any]) -> str:
     problems = ", ".join(f"{name}: {count}" for name, count in report["problems"].items())
-    summary = f"Compared {counted(report['compared'], 'version')}; {problems or 'no differences'}."
+    versions = counted(report["compared"], "version")
+    if report.get("mode") == "dry_run":
+        summary = f"Listed {versions}; {problems or 'no problems found'}."
+    else:
+        summary = f"Compared {versions}; {problems or 'no differences'}."
     findings = report["findings"]
     names = [
         name

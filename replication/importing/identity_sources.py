@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from core.errors import InvalidRequest, StoreError
 from replication.errors import reason_of
 from replication.importing import iam_export, minio_admin
-from replication.importing.findings import IDENTITY
+from replication.importing.findings import IDENTITY, NOTE
 from replication.importing.iam_export import Export
 from replication.importing.identities import IdentityImporter
 from replication.importing.services import Services
@@ -19,6 +19,10 @@ from replication.models import Import
 from replication.remote_client import CLIENT_ERRORS, RemoteClient
 
 _API, _FILE = "api", "file"
+_OUTDATED = (
+    "The identities come from an earlier file, and lack the source's later changes."
+    " Export it again, and repeat this step with the new file."
+)
 
 
 def fetch(client: RemoteClient) -> Export:
@@ -46,10 +50,19 @@ def choose(run: Import, export: Export | None) -> None:
     run.save(update_fields=["identities"])
 
 
+def mark_outdated(run: Import) -> None:
+    """Have the report say that the last pass came without a new file."""
+    if run.identities.get("source") == _FILE:
+        run.identities = run.identities | {"is_outdated": True}
+        run.save(update_fields=["identities"])
+
+
 def steps(run: Import, client: RemoteClient, services: Services, report: Report) -> Iterator[bool]:
     """End a pass with the identities. Yields False, so that the job keeps its time slice."""
     run.refresh_from_db(fields=["identities"])
     if run.identities.get("source") == _FILE:
+        if run.identities.get("is_outdated"):
+            report.add(NOTE, detail=_OUTDATED)
         of_file = Report(**run.identities["report"])
         for problem, count in of_file.problems.items():
             report.problems[problem] = report.problems.get(problem, 0) + count

@@ -69,9 +69,10 @@ def start(
 ) -> tuple[Import, Job]:
     """Queue an import of these buckets, or of all. The tenant defaults to the remote's.
 
-    `follow` and `finish` join the import that follows this remote, if there is one. With
-    `identities`, each pass also brings those of MinIO's admin API. Those of `identities_file` are
-    brought before this returns, so that no row has to hold their secrets.
+    `follow` and `finish` join the import that follows this remote, if there is one. If that has
+    ended, `finish` takes over its buckets, tenant and identities. With `identities`, each pass also
+    brings those of MinIO's admin API. Those of `identities_file` are brought before this returns,
+    so that no row has to hold their secrets.
     """
     if identities and identities_file is not None:
         raise InvalidRequest("Take the identities from the admin API or from a file, not both.")
@@ -79,6 +80,9 @@ def start(
     if dry_run and (follow or finish):
         raise InvalidRequest("A dry run neither follows nor finishes.")
     remote = remotes.find(remote_name)
+    if ended := _ended_following(remote, buckets, tenant) if finish else None:
+        tenant = ended.tenant.name
+        buckets = buckets or ([] if ended.state["all_buckets"] else ended.buckets)
     owner = (
         remote.tenant
         if remote.tenant and not tenant
@@ -101,6 +105,7 @@ def start(
     run = Import(remote=remote, tenant=owner, buckets=names)
     run.mode = Import.Mode.FOLLOW if is_following else mode
     run.state = {"all_buckets": not buckets}
+    run.identities = ended.identities if ended else {}
     # A worker of an earlier release would take any run of its own job type for a plain copy.
     family = IMPORT if run.mode == Import.Mode.COPY and not identities else IMPORT_PASSES
     with transaction.atomic():
@@ -115,6 +120,8 @@ def start(
             audit.record(actor, "import.start", remote.name, tenant=owner.name, buckets=len(names))
         if identities or export is not None:
             identity_sources.choose(run, export)
+        elif finish:
+            identity_sources.mark_outdated(run)
         if finish:
             # Each request needs a pass that begins after it.
             if run.finish_requested is not None:
@@ -133,6 +140,18 @@ def _following(remote: Remote) -> Import | None:
     return remote.import_set.filter(
         mode=Import.Mode.FOLLOW, finished=None, id__in=list(jobs)
     ).first()
+
+
+@transaction.atomic
+def _ended_following(remote: Remote, buckets: Sequence[str], tenant: str | None) -> Import | None:
+    """The last run in follow mode, if it is over and the request names no other scope."""
+    last = remote.import_set.filter(mode=Import.Mode.FOLLOW).order_by("created").last()
+    if last is None or _following(remote) is not None:
+        return None
+    is_other = (buckets and set(buckets) != set(last.buckets)) or (
+        tenant and accounts.find_tenant(tenant) != last.tenant
+    )
+    return None if is_other else last
 
 
 def list_buckets(client: RemoteClient) -> list[str]:

@@ -9,8 +9,10 @@ from buckets.models import Bucket
 from core.names import random_hex
 from jobs.step import NotYet
 from replication.importing import run as importing
+from replication.report_text import report_text
 from tests.rest.boto import read
 from tests.rest.replicating import minio_behind_front, versions
+from tests.rest.test_import_identities import EMPTY, archive
 from workers.handlers.replicas.import_passes import import_passes
 
 pytestmark = pytest.mark.cluster
@@ -48,6 +50,7 @@ def test_a_dry_run_counts_and_creates_nothing(far, name, one_pass):
     result = one_pass(dry_run=True)
     assert result["plan"] == [{"bucket": name, "is_new": True, "versions": 1, "bytes": 4}]
     assert (bool(result["finished"]), result["findings"]) == (True, [])
+    assert report_text(result) == "Listed 1 version; no problems found."
     assert not Bucket.objects.filter(name=name).exists()
 
 
@@ -94,3 +97,19 @@ def test_following_carries_locks_tags_and_deleted_versions(far, name, one_pass):
 
     one = versions(name).get()
     assert (one.size, one.tags, one.lock_hold, one.lock_until) == (2, {"a": "b"}, True, UNTIL)
+
+
+def test_a_repeated_finish_keeps_the_scope_and_says_that_a_file_is_old(api, far, name, one_pass):
+    for bucket in (name, f"{name}-other"):
+        far[0].create_bucket(Bucket=bucket)
+    one_pass(follow=True, identities_file=archive(EMPTY))
+    first = one_pass(finish=True)
+    assert (first["problems"], "earlier file" in str(first["findings"])) == ({"note": 1}, True)
+
+    again, _ = importing.start(far[2], [], None, "test", finish=True)
+    list(import_passes(str(again.id), None, None))
+
+    again.refresh_from_db()
+    assert (again.buckets, again.tenant) == ([name], api.tenant)
+    assert importing.describe(again)["findings"] == first["findings"]
+    assert one_pass(finish=True, identities_file=archive(EMPTY))["findings"] == []
