@@ -488,6 +488,12 @@ def apply_flags(flags: Mapping[str, RawValue]) -> None:
             )
 
 
+def make_path_absolute(name: str) -> None:
+    """Keep the path in another program's variable valid for child processes."""
+    if path := os.environ.get(name):
+        os.environ[name] = os.path.abspath(path)
+
+
 def default_environment(name: str, value: str) -> None:
     """Set a variable of another library where nobody set it."""
     os.environ.setdefault(name, value)

@@ -57,6 +57,11 @@ class Home:
         """What the store survives: written by `prepare_store` for the start banner."""
         return self.run / "durability.txt"
 
+    @property
+    def warnings(self) -> Path:
+        """The lines that `prepare_store` leaves for the runner to show."""
+        return self.run / "warnings.txt"
+
     def prepare(self) -> None:
         """Make the tree; one sentence when it cannot be used."""
         try:

@@ -236,6 +236,9 @@ class Runner:
                 raise Complaint(f"The database cannot be prepared: {preparing.last_words()}")
             self._wait_for_database(self.cluster)
         self.terminal.step("database", "migrated; nodes, drives and access key registered")
+        with suppress(FileNotFoundError):
+            for warning in self.home.warnings.read_text().splitlines():
+                self.terminal.complain(warning)
 
     def _run_to_its_end(self, preparing: Child) -> int:
         assert self.servers is not None

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from core.config import apply_flags, config, environment
+from core.config import apply_flags, config, environment, make_path_absolute
 from core.errors import ConfigurationError
 from core.settings.flags import read_flags, settings_parser
 from core.settings.sources import RawValue
@@ -36,6 +36,8 @@ def main() -> int:
         terminal.complain(f"The configuration cannot be used: {why.message}")
     else:
         sys.argv[1:] = map(str, drives)
+        # `prepare_store` reads it too, in another directory.
+        make_path_absolute("MINIO_CONFIG_ENV_FILE")
         return local.main()
     return 1
 

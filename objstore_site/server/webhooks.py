@@ -36,6 +36,6 @@ def enabled(variables: Mapping[str, str]) -> dict[str, Webhook]:
 
 
 def is_used(variable: str, variables: Mapping[str, str]) -> bool:
-    """Whether the variable turns a target on or off, or describes one that is on."""
+    """Whether the variable belongs to a target that is on. None turns a registered target off."""
     match = VARIABLE.fullmatch(variable)
-    return bool(match and (match[1] == "ENABLE" or (match[2] or "_") in enabled(variables)))
+    return bool(match and (match[2] or "_") in enabled(variables))

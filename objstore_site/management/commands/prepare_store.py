@@ -96,7 +96,9 @@ class Command(BaseCommand):
             home.durability.write_text(
                 describe_durability(policy(default_policy.current()), _disks(devices))
             )
+        home.warnings.unlink(missing_ok=True)
         if membership.has_joined(current.home):
+            _warn_of_unused(current, "the cluster's first host")
             return  # the first host keeps the first key and the admin's password
         known = credentials.read(home.credentials)
         if (namespace := Namespace.objects.first()) is not None:
@@ -106,6 +108,7 @@ class Command(BaseCommand):
             if namespace.directory != namespace.cell:
                 own = {"endpoint": credentials.endpoint(current), "region": current.s3.region}
                 credentials.write(home.credentials, dict.fromkeys(SHARED, "") | known | own)
+                _warn_of_unused(current, f"the directory cell {namespace.directory}")
                 return  # only the directory changes identities
         access_key, secret_key = _first_key(current, known)
         if current.cluster.minio_webhooks:
@@ -164,6 +167,22 @@ def _first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
         told = keys.ensure(root, ACTOR, key_id=key_id, secret=secret).access_key
     served = keys.present(root, told)
     return (served.access_key, served.secret_key) if served else ("", "")
+
+
+def _warn_of_unused(current: Config, responsible: str) -> None:
+    """Name what was given to a host that registers neither the root key nor event targets."""
+    lines = []
+    if current.cluster.access_key:
+        lines.append(f"The given root key has no effect here; only {responsible} sets it.")
+    if current.cluster.minio_webhooks:
+        lines.append(
+            "MINIO_NOTIFY_WEBHOOK_* has no effect here. Register the targets with"
+            " `objstore events add NAME --format minio`."
+        )
+    if lines:
+        home = Home(current.home)
+        home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
+        home.warnings.write_text("\n".join(lines))
 
 
 def _register_webhooks(tenant: str) -> None:

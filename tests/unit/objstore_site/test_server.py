@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from core.config import environment
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import command, directories, variables, webhooks
 
@@ -60,6 +61,7 @@ def test_only_enabled_webhooks_become_targets():
     given = {
         "MINIO_NOTIFY_WEBHOOK_ENABLE": "on",
         "MINIO_NOTIFY_WEBHOOK_ENDPOINT": "http://a.test/",
+        "MINIO_NOTIFY_WEBHOOK_ENABLE_IDLE": "off",
         "MINIO_NOTIFY_WEBHOOK_ENDPOINT_IDLE": "http://b.test/",
         "MINIO_NOTIFY_WEBHOOK_QUEUE_DIR": "/queue",
     }
@@ -80,3 +82,15 @@ def test_certificates_are_found_where_minios_image_has_them(tmp_path, monkeypatc
     for name in ("public.crt", "private.key"):
         (certs / name).touch()
     assert command._certificate(None)["OBJSTORE_TLS_KEY_FILE"].text == str(certs / "private.key")
+
+
+def test_children_in_another_directory_find_a_relative_file_of_variables(tmp_path, monkeypatch):
+    (tmp_path / "minio.env").write_text("MINIO_DOMAIN=a.test")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("MINIO_CONFIG_ENV_FILE", "minio.env")
+    monkeypatch.setattr(command.sys, "argv", ["objstore"])
+    monkeypatch.setattr(command, "configure", lambda *given: [])
+    monkeypatch.setattr(command.local, "main", lambda: 0)
+    command.main()
+    monkeypatch.chdir("/")
+    assert variables.gather(environment())["MINIO_DOMAIN"] == "a.test"

@@ -14,6 +14,7 @@ from core import clock
 from core import config as configuration
 from jobs.partitions import BY_DAY
 from objstore_django import statements
+from objstore_site.hosts import membership
 from objstore_site.local import credentials as told
 from objstore_site.local.home import Home
 from storage_nodes.models import Drive, Node, Zone
@@ -194,3 +195,14 @@ def test_an_upgraded_home_gets_an_api_token_that_stays_revoked(home):
     assert (token.role, str(token.user)) == ("operator", "default/root")
     tokens.revoke(token)
     assert [prepared(home)["api_token"] for _ in range(2)] == ["", ""]
+
+
+def test_a_joined_host_warns_of_what_it_does_not_apply(home, monkeypatch):
+    monkeypatch.setattr(membership, "has_joined", lambda home: True)
+    prepared(home, access_key="minio-root", minio_webhooks=True)
+    root_key, webhooks = Home(home).warnings.read_text().splitlines()
+    assert "root key has no effect" in root_key
+    assert "MINIO_NOTIFY_WEBHOOK_* has no effect" in webhooks
+
+    prepared(home)
+    assert not Home(home).warnings.exists()
