@@ -55,7 +55,7 @@ def _absence_error(found: Found, who: Requester, method: str, wire_id: str | Non
                 ("Allow", "DELETE"),
             ),
         )
-    if not authorization.may_learn_absence(found, who.client, key):
+    if not authorization.may_learn_absence(found, who.client, key, is_authorized=True):
         # Who may not list the bucket does not learn which keys are in it.
         return AccessDenied()
     if version is not None:

@@ -34,6 +34,7 @@ from objects.metadata.found import Found, Question
 from objects.store import Store
 from objects.values import wire
 from objects.values.client import Client
+from tenants.policy import purposes
 from tenants.principal import SYSTEM, Caller
 
 Check = Callable[[Found], None]
@@ -220,9 +221,15 @@ def allows(
     return evaluate(request_for(found, who, OPERATIONS[operation], key, parameters)).allowed
 
 
-def may_learn_absence(found: Found, client: Client, key: str | None) -> bool:
-    """Only a caller who could list a key is told that it does not exist."""
-    listing = Parameters(prefix=key, limit=1)
+def may_learn_absence(
+    found: Found, client: Client, key: str | None, *, is_authorized: bool = False
+) -> bool:
+    """Only a caller who could list a key is told that it does not exist.
+
+    A MinIO policy also tells a caller who `is_authorized` to use the key.
+    """
+    purpose = purposes.MISSING_KEY if is_authorized else None
+    listing = Parameters(prefix=key, limit=1, purpose=purpose)
     return allows(found, Requester(None, client), "ListObjects", None, listing)
 
 

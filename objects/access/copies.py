@@ -11,6 +11,7 @@ from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found, VersionView
 from objects.values.draft import Draft
+from tenants.policy import purposes
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -34,7 +35,9 @@ def require_source(
     """Require reading the source, again when the copy to `target` commits. Returns its version."""
     if found.bucket and source.expected_owner not in (None, found.bucket.account_id):
         raise AccessDenied()
-    parameters = Parameters(version_id=source.version_id, copies_tags=copies_tags)
+    parameters = Parameters(
+        version_id=source.version_id, copies_tags=copies_tags, purpose=purposes.COPY
+    )
 
     def check(fresh: Found) -> None:
         current = Found(found.question, fresh.caller, found.bucket, found.version, {})
@@ -51,7 +54,7 @@ def require_source(
             "The source of a copy request may not specifically refer to a delete marker by"
             " version id."
         )
-    if not authorization.may_learn_absence(found, who.client, source.key):
+    if not authorization.may_learn_absence(found, who.client, source.key, is_authorized=True):
         raise AccessDenied()
     if source.version_id is not None:
         raise NoSuchVersion(key=source.key, version_id=source.version_id)

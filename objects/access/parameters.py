@@ -69,6 +69,7 @@ class Parameters:
     object_lock: bool = False
     changes_version_limits: bool = False
     inventory_fields: Sequence[str] = ()
+    purpose: str | None = None  # see `tenants.policy.purposes`
 
     @classmethod
     def of_draft(cls, draft: Draft) -> Parameters:

@@ -13,6 +13,7 @@ from objects.access.operations import EXISTING, Operation
 from objects.access.parameters import NO_PARAMETERS, VALUES, Parameters
 from objects.metadata.found import VersionView
 from objects.values.client import Client
+from tenants.policy import purposes
 from tenants.policy.parser import ARN_PREFIX
 from tenants.policy.patterns import Undecided
 from tenants.policy.tags import tag_values
@@ -103,4 +104,5 @@ _KEYS: dict[str, Callable[[AccessRequest], str | None]] = {
     "s3:signatureversion": lambda r: r.client.signature_version,
     "s3:tlsversion": lambda r: r.client.tls_version,
     "s3:x-amz-content-sha256": lambda r: r.client.payload_hash,
+    purposes.KEY: lambda r: r.parameters.purpose,
 }

@@ -12,6 +12,7 @@ from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
+from tenants.policy import purposes
 
 
 def screen(
@@ -26,6 +27,8 @@ def screen(
     """Raise if the operation's first action is refused whatever its condition keys say."""
     wanted = OPERATIONS[operation]
     parameters = NO_PARAMETERS if version_id is None else Parameters(version_id=version_id)
+    if operation == "ListBuckets":
+        parameters = Parameters(purpose=purposes.USABLE_BUCKETS)
     request = authorization.request_for(found, who, wanted, key, parameters)
     request.is_preliminary = True
     if operation == "DeleteObjects":

@@ -32,10 +32,12 @@ from objects.access import authorization
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
+from objects.access.usable_buckets import is_usable
 from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition as Precondition
 from objects.engine.bucket_changes import actor_of, change
 from objects.store import Store
+from tenants.policy import purposes
 from tenants.principal import Caller
 
 # The operations that set and remove a document. Other documents have services of their own.
@@ -117,8 +119,13 @@ async def list_own(
     store: Store, who: Requester, prefix: str, after: str, limit: int
 ) -> tuple[Caller, list[BucketEntry]]:
     """The caller, and a page of its tenant's buckets by name."""
-    caller = await _lister(store, who)
-    return caller, await store.ask(control.list_for, caller.tenant_id, prefix, after, limit)
+    usable = Parameters(purpose=purposes.USABLE_BUCKETS)
+    found = await authorization.authorize(store, who, "ListBuckets", None, None, usable)
+    caller = found.caller
+    assert caller is not None
+    if authorization.allows(found, who, "ListBuckets", None, NO_PARAMETERS):
+        return caller, await store.ask(control.list_for, caller.tenant_id, prefix, after, limit)
+    return caller, await store.ask(_list_usable, caller, who, prefix, after, limit)
 
 
 async def own_rows(store: Store, who: Requester) -> QuerySet[Any]:
@@ -278,6 +285,20 @@ async def set_storage(
         control.set_durability(bucket.id, storage_policy=wanted, ack=ack, actor=actor_of(found))
 
     return await change(store, found, apply, precondition)
+
+
+def _list_usable(
+    caller: Caller, who: Requester, prefix: str, after: str, limit: int
+) -> list[BucketEntry]:
+    """As at MinIO, a caller who can use no bucket is refused."""
+    shown: list[BucketEntry] = []
+    is_partial = bool(prefix or after)
+    while len(shown) < limit and (page := control.list_for(caller.tenant_id, prefix, after, 1000)):
+        shown += [one for one in page if is_usable(caller, who.client, one.name)]
+        after = page[-1].name
+    if not (shown or is_partial):
+        raise AccessDenied()
+    return shown[:limit]
 
 
 async def _lister(store: Store, who: Requester) -> Caller:

@@ -25,6 +25,9 @@ ADMIN = _named(
 UNUSED = _named("s3", "DeleteBucketCors HeadBucket PutObjectFanOut ResetBucketReplicationState")
 # MinIO stores no ACL but `private`, so none of its policies allows another.
 SET_ACL = _named("s3", "PutBucketAcl PutObjectAcl PutObjectVersionAcl")
+# MinIO decides these by the bucket's name alone.
+OBJECT_ACL = _named("s3", "GetObjectAcl GetObjectVersionAcl PutObjectAcl PutObjectVersionAcl")
+GET_TAGS = _named("s3", "GetObjectTagging GetObjectVersionTagging")
 ON_OBJECTS = frozenset(
     action for action in ACTIONS if "Object" in action and "Bucket" not in action
 ) | _named("s3", "AbortMultipartUpload ListMultipartUploadParts ReplicateDelete ReplicateTags")

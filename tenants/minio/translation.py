@@ -14,6 +14,7 @@ from typing import Any
 from core.errors import MalformedPolicyDocument
 from tenants.minio import actions, conditions
 from tenants.minio.conditions import Conditions
+from tenants.policy import purposes
 from tenants.policy.parser import ARN_PREFIX, MAX_POLICY_BYTES, VERSIONS, parse_identity_policy
 from tenants.policy.patterns import Patterns
 from tenants.policy.vocabulary import ACTIONS
@@ -65,16 +66,28 @@ def translate(text: str) -> Translation:
     text = text.removeprefix("\ufeff")
     statements: list[_Statement] = []
     findings: list[Finding] = []
+    implied: dict[str, str] = {}
     place = ""
     try:
         document = json.loads(text)
         for number, given in enumerate(_listed(document), start=1):
             place = f"statement {number}: "
-            statements += _Translator(given, number, findings).statements()
+            translator = _Translator(given, number, findings)
+            statements += translator.statements()
+            implied |= translator.implied
     except RecursionError:
         raise MalformedPolicyDocument("Invalid policy: it is nested too deeply.") from None
     except ValueError as error:
         raise MalformedPolicyDocument(f"Invalid policy: {place}{error}.") from None
+    statements += [
+        {
+            "Effect": "Allow",
+            "Action": [action],
+            "Resource": [f"{ARN_PREFIX}*"],
+            "Condition": purposes.condition(purpose),
+        }
+        for action, purpose in implied.items()
+    ]
     translated = _compact({"Version": VERSIONS[0], "Statement": statements or [_NOTHING]})
     if len(translated) > MAX_TRANSLATED_BYTES:
         raise MalformedPolicyDocument("The policy is too large once translated. Split it in two.")
@@ -125,6 +138,8 @@ class _Translator:
         if not self._actions:
             raise ValueError("Action or NotAction is required")
         self._conditions: Conditions = {}
+        # Actions to allow on all buckets, each for one purpose only.
+        self.implied: dict[str, str] = {}
 
     def statements(self) -> list[_Statement]:
         self._check_actions()
@@ -188,6 +203,12 @@ class _Translator:
         yield from self._on_resources(ours & actions.SET_ACL, _PRIVATE)
         if "s3:PutObject" in ours and "s3:PutObjectTagging" not in ours:
             yield from self._on_resources(frozenset({"s3:PutObjectTagging"}), _WHILE_UPLOADING)
+        if "s3:GetObject" in ours:
+            copying = purposes.condition(purposes.COPY)
+            yield from self._on_resources(actions.GET_TAGS - ours, copying)
+            self.implied["s3:ListBucket"] = purposes.MISSING_KEY
+        if ours & {"s3:ListBucket", "s3:GetBucketLocation"}:
+            self.implied["s3:ListAllMyBuckets"] = purposes.USABLE_BUCKETS
 
     def _on_resources(self, ours: frozenset[str], extra: Conditions) -> Iterator[_Statement]:
         """MinIO matches a bucket's own actions against `bucket/`, and we against `bucket`."""
@@ -197,6 +218,12 @@ class _Translator:
         if not all(map(_PLAIN_BUCKET.fullmatch, patterns)):
             # A wildcard inside a bucket's name can match keys too, so each kind gets its own list.
             groups = [(ours & actions.ON_OBJECTS, patterns), (ours - actions.ON_OBJECTS, buckets)]
+        contents = [one if one.endswith("*") else f"{one}/*" for one in buckets]
+        if self._is_deny != self._not_resource:
+            contents += patterns
+        if {*contents, *buckets} != {*patterns, *buckets}:
+            groups = [(group - actions.OBJECT_ACL, names) for group, names in groups]
+            groups.append((ours & actions.OBJECT_ACL, contents))
         for group, names in groups:
             name = "NotResource" if self._not_resource and names else "Resource"
             arns = [ARN_PREFIX + one for one in names or (["*"] if self._not_resource else [])]

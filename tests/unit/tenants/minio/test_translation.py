@@ -141,3 +141,13 @@ def test_a_policy_without_statements_allows_nothing_unless_it_is_blank():
     assert is_blank('{"Version": "", "Statement": null}')
     assert not is_blank('{"Version": "2012-10-17", "Statement": []}')
     assert not allows(translated(), "s3:GetObject")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "is_allowed", "is_denied"),
+    [("*", True, True), ("b", True, True), ("b/*", True, True), ("b/k*", False, True)],
+)
+def test_an_objects_acl_is_decided_by_its_bucket(pattern, is_allowed, is_denied):
+    assert allows(translated(statement("Allow", "s3:*", pattern)), "s3:GetObjectAcl") == is_allowed
+    denying = translated(ALL, statement("Deny", "s3:*", pattern))
+    assert allows(denying, "s3:GetObjectAcl") != is_denied
