@@ -27,6 +27,8 @@ UNUSED = _named("s3", "DeleteBucketCors HeadBucket PutObjectFanOut ResetBucketRe
 SET_ACL = _named("s3", "PutBucketAcl PutObjectAcl PutObjectVersionAcl")
 # MinIO decides these by the bucket's name alone.
 OBJECT_ACL = _named("s3", "GetObjectAcl GetObjectVersionAcl PutObjectAcl PutObjectVersionAcl")
+# At MinIO, either stands for both.
+GET_OBJECT = _named("s3", "GetObject GetObjectVersion")
 GET_TAGS = _named("s3", "GetObjectTagging GetObjectVersionTagging")
 ON_OBJECTS = frozenset(
     action for action in ACTIONS if "Object" in action and "Bucket" not in action

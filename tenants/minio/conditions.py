@@ -60,6 +60,9 @@ def _equivalent(operator: str, key: str, given: object) -> Conditions:
         with_our_variables(one) if isinstance(one, str) else one
         for one in (given if isinstance(given, list) else [given])
     ]
+    if key.lower() == "s3:x-amz-copy-source":
+        # MinIO compares the header as it is sent, and its SDKs begin it with a slash.
+        values = [one.removeprefix("/") if isinstance(one, str) else one for one in values]
     written = {operator: {key: values}}
     (condition,) = parse_conditions(written, variables=True)
     if key.lower() not in _NEVER_ABSENT:

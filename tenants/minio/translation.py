@@ -177,6 +177,8 @@ class _Translator:
 
     def _named(self, among: frozenset[str]) -> frozenset[str]:
         found = actions.matching(self._actions, among)
+        if found & actions.GET_OBJECT:
+            found |= actions.GET_OBJECT
         return among - found if self._not_action else found
 
     def _patterns(self) -> list[str]:

@@ -151,3 +151,18 @@ def test_an_objects_acl_is_decided_by_its_bucket(pattern, is_allowed, is_denied)
     assert allows(translated(statement("Allow", "s3:*", pattern)), "s3:GetObjectAcl") == is_allowed
     denying = translated(ALL, statement("Deny", "s3:*", pattern))
     assert allows(denying, "s3:GetObjectAcl") != is_denied
+
+
+@pytest.mark.parametrize("named", ["s3:GetObject", "s3:GetObjectVersion"])
+@pytest.mark.parametrize("asked", ["s3:GetObject", "s3:GetObjectVersion"])
+def test_not_action_leaves_out_reading_with_and_without_a_version(named, asked):
+    all_but = {"NotAction": named, "Resource": f"{ARN_PREFIX}b/*"}
+    assert not allows(translated({"Effect": "Allow", **all_but}), asked)
+    assert allows(translated(ALL, {"Effect": "Deny", **all_but}), asked)
+
+
+def test_a_copy_source_may_begin_with_a_slash():
+    condition = {"StringLike": {"s3:x-amz-copy-source": "/secret/*"}}
+    policy = translated(ALL, statement("Deny", "s3:PutObject", Condition=condition))
+    assert not allows(policy, "s3:PutObject", keys={"s3:x-amz-copy-source": ["secret/k"]})
+    assert allows(policy, "s3:PutObject", keys={"s3:x-amz-copy-source": ["other/k"]})
