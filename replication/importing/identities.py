@@ -133,9 +133,6 @@ class IdentityImporter:
         )
         if lost:
             attached, joined = [], []
-            self._add(
-                IDENTITY, USER, name, f"It is disabled and has no rights, for lack of {lost}."
-            )
         is_enabled = user.is_enabled and not lost
 
         def put() -> None:
@@ -144,7 +141,11 @@ class IdentityImporter:
             self._join(name, joined)
 
         disable = partial(users.set_status, self._actor, name, enabled=False)
-        self._apply(USER, name, [user.secret, is_enabled, attached, joined], put, disable)
+        state = [user.secret, is_enabled, attached, joined]
+        if self._apply(USER, name, state, put, disable) and lost:
+            self._add(
+                IDENTITY, USER, name, f"It is disabled and has no rights, for lack of {lost}."
+            )
 
     def _account(self, key: str, account: ServiceAccount) -> None:
         is_of_root = self._is_root(account.parent)

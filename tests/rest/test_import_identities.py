@@ -115,6 +115,13 @@ def test_a_user_of_the_same_name_gets_no_rights_and_no_keys(source):
     assert not AccessKey.objects.filter(pk=source.account).exists()
 
 
+def test_a_user_who_was_kept_is_not_reported_as_disabled(source):
+    users.put(source.actor, source.app, "the-secret-here")
+    groups.add_members(source.actor, "team", [])
+    assert "disabled" not in source.bring()
+    assert source.user().enabled
+
+
 def test_a_key_of_another_tenant_is_left_alone(source, other):
     credentials.issue_key(other.user, key_id=source.app, secret="the-secret-here")
     assert "already an access key" in source.bring()
