@@ -49,6 +49,17 @@ def decrypt(payload: bytes, password: str) -> bytes:
         raise InvalidArgument("The encrypted payload is too short.")
     cipher = _cipher(payload[_SALT_BYTES], password, payload[:_SALT_BYTES])
     nonce, sealed = payload[_SALT_BYTES + 1 : _HEADER_BYTES], payload[_HEADER_BYTES:]
+    return _open(cipher, nonce, sealed)
+
+
+def open_inspection(answer: bytes) -> bytes:
+    """The archive in the answer to `inspect-data`: the byte 1, a key, and the sealed fragments."""
+    if not answer.startswith(b"\x01") or len(answer) < 33 + _TAG_BYTES:
+        raise InvalidArgument("The answer does not begin with its key.")
+    return _open(AESGCM(answer[1:33]), bytes(_NONCE_BYTES), answer[33:])
+
+
+def _open(cipher: AESGCM | ChaCha20Poly1305, nonce: bytes, sealed: bytes) -> bytes:
     fragments = _fragments(cipher, nonce, sealed, _FRAGMENT_BYTES + _TAG_BYTES)
     try:
         return b"".join(cipher.decrypt(*one) for one in fragments)

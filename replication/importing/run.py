@@ -34,6 +34,7 @@ from replication.importing import (
     quotas,
     selection,
     settings,
+    unlisted,
     versions,
 )
 from replication.importing.copying import Copier, is_temporary, source_answers
@@ -314,7 +315,14 @@ class Importer:
         theirs = versions.listing(self._client, name, after, is_versioned=bool(versioning))
         keys = inventory.by_key(theirs, inventory.entries(bucket.id, after))
         is_listed = phase == "copy" or not self._is_dry
+        search = None
+        if phase == ("copy" if self._is_dry else "compare") and settings.is_minio(
+            self._client, name
+        ):
+            search = unlisted.Search(self._client, name, self._run.state, is_dry=self._is_dry)
         while is_listed and (step := list(islice(keys, KEYS_PER_STEP))):
+            if search is not None:
+                search.report((key for key, listed, _ in step if listed), self._report)
             yield bucket, step
         if phase == "compare":
             # Last, so that lifecycle rules remove nothing before it is compared.

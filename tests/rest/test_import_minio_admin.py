@@ -13,11 +13,13 @@ from buckets.models import Bucket
 from core.errors import InvalidRequest
 from objstore_events.models import EventTarget
 from objstore_namespace import importing
+from replication.importing import unlisted
 from replication.importing.run import describe
 from replication.models import Import
 from replication.report_text import differs
 from tenants.models import AccessKey
 from tests.rest.replicating import add_remote
+from tests.s3.accounts import client_for
 from tests.support.mc import Mc
 from tests.support.minio import ROOT, Minio
 from tests.support.webhook import webhook
@@ -91,3 +93,22 @@ def test_a_key_without_admin_rights_is_told_what_it_cannot_read(api, source):
     found = [(one["problem"], one["detail"].partition(":")[0]) for one in result["findings"]]
     assert found == [("setting", "notifications"), ("note", "quota")]
     assert (result["is_data_complete"], result["identities"]) == (True, None)
+
+
+def test_objects_that_minio_does_not_list_are_reported(api, source, monkeypatch):
+    _, url = source
+    s3, hidden = client_for(url, *ROOT), ["a [1]*/c", "p/child", "p/d/", "p/d/deep"]
+    s3.create_bucket(Bucket="nested")
+    for key in ("a [1]*", "p", "q/x", *hidden):
+        s3.put_object(Bucket="nested", Key=key)
+    arguments = ["import", add_remote(url, *ROOT), "nested", f"--tenant={api.tenant.name}"]
+
+    def findings(*more):
+        call_command(*arguments, "--no-wait", "--json", *more, stdout=io.StringIO())
+        report = completed(Import.objects.latest("created"))
+        assert not report["is_data_complete"]
+        return [one.get("key", one["problem"]) for one in report["findings"]]
+
+    monkeypatch.setattr(unlisted, "MAX_KEYS_OF_IMPORT", 1)
+    assert findings("--dry-run") == hidden
+    assert findings("--finish") == [hidden[0], "note"]
