@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import io
 import os
 import socket
 import struct
@@ -9,10 +11,12 @@ from collections.abc import Callable
 from contextlib import suppress
 
 import orjson
+from aiohttp import web
 
 from core import clock
-from core.errors import StoreError
-from core.io.malloc import page_aligned
+from core.errors import NodeUnreachable, StoreError
+from core.io.keepalive import probe_when_idle
+from core.io.malloc import page_aligned, unfilled
 from storage_nodes.formats.channel import (
     IDLE_S,
     MAX_BYTES,
@@ -20,6 +24,8 @@ from storage_nodes.formats.channel import (
     READ_TRASHED,
     REQUEST,
     RESPONSE,
+    STAT,
+    VERSION_2,
     WRITE,
     WRITE_SYNC,
 )
@@ -27,12 +33,28 @@ from storage_nodes.formats.shard_name import FileName, parse_name
 from storage_nodes.node import capability
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.slot import Slot
+from storage_nodes.node.tls_socket import CHUNK_BYTES, Session, TlsSocket
 
 _ACCEPTED = (
-    f"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n\r\n"
+    f"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n"
+    f"{VERSION_2}\r\n"
 )
 _SENDFILE_FROM = 32 << 10
 _KNOWN_TICKETS = 256
+
+
+async def take_over(request: web.Request) -> tuple[socket.socket, Session | None]:
+    """Detach a request's connection, and its TLS session if any, from the event loop."""
+    transport = request.transport
+    if transport is None or transport.is_closing():
+        raise NodeUnreachable("The client has left.")
+    session = transport.get_extra_info("ssl_object")
+    connection = socket.socket(fileno=os.dup(transport.get_extra_info("socket").fileno()))
+    transport.abort()
+    # The loop empties the session's buffers while it closes the transport, in its next turns.
+    while request.transport is not None:  # noqa: ASYNC110
+        await asyncio.sleep(0.001)
+    return connection, session
 
 
 class ChannelServer:
@@ -41,29 +63,29 @@ class ChannelServer:
     def __init__(
         self,
         connection: socket.socket,
+        session: Session | None,
         slot: Slot,
         secret: bytes,
         find_file: Callable[[str, FileName], OpenFile],
     ) -> None:
         self._socket, self._slot, self._secret = connection, slot, secret
         self._find_file = find_file
-        self._input = connection.makefile("rb")
+        self._tls = session and TlsSocket(connection, session, session.incoming, session.outgoing)
+        self._input = io.BufferedReader(self._tls) if self._tls else connection.makefile("rb")
+        self._send = (self._tls or connection).sendall
         self._tickets: dict[tuple[str, bytes], tuple[FileName, str, int]] = {}
 
-    def serve(self) -> None:
+    def serve(self, idle_s: int) -> None:
         """Until the client leaves, is idle or breaks the protocol."""
         with self._socket, self._input, suppress(OSError, EOFError, ValueError):
-            self._socket.setblocking(True)
-            # The kernel's time-outs: Python's own would cost a poll for every call.
-            for option in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO):
-                self._socket.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", IDLE_S, 0))
-            self._socket.sendall(_ACCEPTED.encode())
+            _configure(self._socket, idle_s)
+            self._send(_ACCEPTED.encode())
             while True:
                 try:
                     self._answer()
                 except StoreError as error:
                     text = orjson.dumps({"code": error.code, "message": str(error)})
-                    self._socket.sendall(RESPONSE.pack(-len(text)) + text)
+                    self._send(RESPONSE.pack(-len(text)) + text)
 
     def stop(self) -> None:
         with suppress(OSError):
@@ -75,12 +97,18 @@ class ChannelServer:
 
     def _answer(self) -> None:
         operation, ticket_length, offset, length = REQUEST.unpack(self._take(REQUEST.size))
-        if operation > WRITE_SYNC or length > MAX_BYTES or offset >= 1 << 62:
+        if operation > STAT or length > MAX_BYTES or offset >= 1 << 62:
             raise ValueError("invalid frame")
         ticket = self._take(ticket_length)
         if operation < WRITE:
             name, _ = self._authorize("read", ticket)
             self._read(name, offset, length, trashed=operation == READ_TRASHED)
+            return
+        if operation == STAT:
+            name, _ = self._authorize("stat", ticket)
+            found = self._slot.present().stat(name)
+            text = orjson.dumps(found.told() if found else None)
+            self._send(RESPONSE.pack(len(text)) + text)
             return
         body = page_aligned(length)
         if self._input.readinto(body) != length:
@@ -88,7 +116,7 @@ class ChannelServer:
         name, handle = self._authorize("write", ticket)
         drive, file = self._slot.present(), self._find_file(handle, name)
         drive.write(file, offset, [body], sync=operation == WRITE_SYNC)
-        self._socket.sendall(RESPONSE.pack(0))
+        self._send(RESPONSE.pack(0))
         if operation == WRITE and not file.published:
             drive.disk.start_writing_back(file.fd.fd)
 
@@ -96,21 +124,33 @@ class ChannelServer:
         drive = self._slot.present()
         if length < _SENDFILE_FROM:
             content = drive.read(name, offset, length, trashed=trashed)
-            self._socket.sendall(RESPONSE.pack(len(content)) + content)
+            self._send(RESPONSE.pack(len(content)) + content)
             return
         fd, size = drive.open(name, trashed=trashed)
         try:
             end = max(offset, min(size, offset + length))
-            self._socket.sendall(
-                RESPONSE.pack(end - offset), socket.MSG_MORE if end > offset else 0
-            )
             # A failure from here on closes the channel; the client learns why over HTTP.
-            while offset < end:
-                if not (sent := os.sendfile(self._socket.fileno(), fd, offset, end - offset)):
-                    raise EOFError
-                offset += sent
+            (self._encrypt_file if self._tls else self._send_file)(fd, offset, end)
         finally:
             os.close(fd)
+
+    def _send_file(self, fd: int, offset: int, end: int) -> None:
+        self._socket.sendall(RESPONSE.pack(end - offset), socket.MSG_MORE if end > offset else 0)
+        while offset < end:
+            if not (sent := os.sendfile(self._socket.fileno(), fd, offset, end - offset)):
+                raise EOFError
+            offset += sent
+
+    def _encrypt_file(self, fd: int, offset: int, end: int) -> None:
+        start = RESPONSE.size
+        buffer = memoryview(unfilled(min(CHUNK_BYTES, start + end - offset)))
+        RESPONSE.pack_into(buffer, 0, end - offset)
+        while start or offset < end:
+            count = os.preadv(fd, [buffer[start : start + end - offset]], offset)
+            if not count and offset < end:
+                raise EOFError
+            self._send(buffer[: start + count])
+            start, offset = 0, offset + count
 
     def _take(self, count: int) -> bytes:
         taken = self._input.read(count) or b""
@@ -135,3 +175,11 @@ class ChannelServer:
                 self._tickets.clear()
             known = self._tickets[operation, ticket] = (name, handle, int(granted.split(":")[-2]))
         return known[:2]
+
+
+def _configure(connection: socket.socket, idle_s: int) -> None:
+    connection.setblocking(True)
+    # The kernel's time-outs: Python's own would cost a poll for every call.
+    for option, seconds in ((socket.SO_RCVTIMEO, idle_s), (socket.SO_SNDTIMEO, IDLE_S)):
+        connection.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", seconds, 0))
+    probe_when_idle(connection)

@@ -6,8 +6,6 @@ threads; the event loop never touches a disk.
 
 import asyncio
 import logging
-import os
-import socket
 import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -17,6 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote
 from uuid import UUID
+from weakref import WeakSet
 
 import orjson
 from aiohttp import web
@@ -30,11 +29,11 @@ from core.errors import (
     StoreError,
 )
 from core.version import FEATURES, VERSION
-from storage_nodes.formats.channel import PROTOCOL
+from storage_nodes.formats.channel import IDLE_S, KEPT_OPEN_S, PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
 from storage_nodes.node import capability, scrub
-from storage_nodes.node.channel import ChannelServer
+from storage_nodes.node.channel import ChannelServer, take_over
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.host import this_host
@@ -70,7 +69,8 @@ class HttpDoor:
         self._files: dict[tuple[UUID, str], _Opened] = {}
         self._creating: dict[tuple[UUID, str], asyncio.Task[None]] = {}
         self._discarding: set[asyncio.Task[None]] = set()
-        self._channels: dict[UUID, dict[threading.Thread, ChannelServer]] = {}
+        # Only its thread holds a server, so its buffers are freed when the channel ends.
+        self._channels: dict[UUID, WeakSet[ChannelServer]] = {}
 
     def application(self) -> web.Application:
         app = web.Application(client_max_size=MAX_BYTES, middlewares=[_errors_as_json])
@@ -119,7 +119,7 @@ class HttpDoor:
     def forget_tickets(self) -> None:
         """Make open channels refuse what a retired key has signed."""
         for running in self._channels.values():
-            for server in running.values():
+            for server in running:
                 server.forget_tickets()
 
     # -- the node -----------------------------------------------------------------------------
@@ -151,29 +151,22 @@ class HttpDoor:
 
     async def _channel(self, request: web.Request) -> web.Response:
         slot, drive = self._allowed(request, "channel", None), UUID(request.match_info["drive"])
-        if (
-            request.headers.get("Upgrade") != PROTOCOL
-            or request.secure
-            or request.transport is None
-        ):
-            raise InvalidArgument(f"A channel needs plain HTTP and Upgrade: {PROTOCOL}.")
-        known = self._channels.get(drive, {})
-        running = self._channels[drive] = {one: known[one] for one in known if one.is_alive()}
+        if request.headers.get("Upgrade") != PROTOCOL:
+            raise InvalidArgument(f"A channel needs Upgrade: {PROTOCOL}.")
+        running = self._channels.setdefault(drive, WeakSet())
         if len(running) >= _CHANNELS_PER_DRIVE:
             raise NodeUnreachable("Too many channels are open to this drive.")
-        connection = socket.socket(
-            fileno=os.dup(request.transport.get_extra_info("socket").fileno())
-        )
-        request.transport.abort()
-        server = ChannelServer(connection, slot, self._key.secret, partial(self._file, drive))
-        thread = threading.Thread(target=server.serve, name="channel", daemon=True)
-        running[thread] = server
-        thread.start()
+        idle_s = KEPT_OPEN_S if len(running) < _CHANNELS_PER_DRIVE // 4 else IDLE_S
+        connection, session = await take_over(request)
+        find_file = partial(self._file, drive)
+        server = ChannelServer(connection, session, slot, self._key.secret, find_file)
+        running.add(server)
+        threading.Thread(target=server.serve, args=(idle_s,), name="channel", daemon=True).start()
         return web.Response()  # never sent: the thread has the connection
 
     async def _close_channels(self, app: web.Application) -> None:
         for running in self._channels.values():
-            for server in running.values():
+            for server in running:
                 server.stop()
 
     async def _space(self, request: web.Request) -> web.Response:

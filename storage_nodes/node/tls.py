@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from core.errors import ConfigurationError
 from storage_nodes.node.keyfile import latest
+from storage_nodes.node.tls_socket import ServerContext
 
 _AUTHORITY = x509.Name.from_rfc4514_string("CN=objstore cluster")
 # OpenSSL refuses chains of more than 100 certificates.
@@ -47,7 +48,8 @@ def server_pem(secret: bytes, address: str, subject: str = "CN=objstore host") -
 
 
 def server_context(secret: bytes, address: str) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context = ServerContext(ssl.PROTOCOL_TLS_SERVER)
+    context.num_tickets = 0  # no client resumes a session
     load_certificate(context, secret, address)
     return context
 

@@ -12,6 +12,7 @@ import orjson
 
 from core.errors import NodeUnreachable
 from storage_nodes.formats.channel import RESPONSE
+from storage_nodes.node.tls_socket import TlsSocket
 from storage_nodes.stores.base import Buffer
 from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.link import error_of
@@ -25,8 +26,15 @@ _MAX_ERROR_BYTES = 64 << 10
 class Channel:
     """A broken connection fails its requests with `ConnectionError`; they may be repeated."""
 
-    def __init__(self, connection: socket.socket, breaker: Breaker, timeout_s: float) -> None:
-        self.is_open = True
+    def __init__(
+        self,
+        connection: socket.socket | TlsSocket,
+        breaker: Breaker,
+        timeout_s: float,
+        *,
+        has_stat: bool,
+    ) -> None:
+        self.is_open, self.has_stat = True, has_stat
         self.pending: deque[tuple[asyncio.Future[int], Sequence[memoryview], float]] = deque()
         self._socket, self._breaker, self._timeout_s = connection, breaker, timeout_s
         self._loop = asyncio.get_running_loop()
@@ -82,7 +90,9 @@ class Channel:
 
     def _send(self) -> None:
         try:
-            _advance(self._output, self._socket.sendmsg(islice(self._output, _BUFFERS_PER_CALL)))
+            while self._output:
+                sent = self._socket.sendmsg(islice(self._output, _BUFFERS_PER_CALL))
+                _advance(self._output, sent)
         except BlockingIOError:
             pass
         except OSError:

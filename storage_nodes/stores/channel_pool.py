@@ -1,4 +1,4 @@
-"""The data channels to one drive. They open in the background, so no request waits for one."""
+"""The data channels to one drive. They open in the background, as requests need them."""
 
 from __future__ import annotations
 
@@ -8,15 +8,19 @@ from contextlib import ExitStack, suppress
 from uuid import UUID
 
 from core import clock
-from storage_nodes.formats.channel import PROTOCOL
+from core.errors import NodeUnreachable
+from core.io.keepalive import probe_when_idle
+from storage_nodes.formats.channel import PROTOCOL, VERSION_2
 from storage_nodes.formats.shard_name import FileName
-from storage_nodes.node import capability
+from storage_nodes.node import capability, tls
+from storage_nodes.node.tls_socket import TlsSocket
 from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.channel import Channel
 
 _MAX_CHANNELS = 4
 # After a refusal, as by a node of an earlier release.
 _RETRY_S = 5.0
+_WAIT_FOR_FIRST_S = 2.0
 
 
 class Ticket:
@@ -49,10 +53,17 @@ class ChannelPool:
     """For `read` or for `write`: a read must not queue behind an fsync."""
 
     def __init__(
-        self, operation: str, drive: UUID, breaker: Breaker, secret: bytes, timeout_s: float
+        self,
+        operation: str,
+        drive: UUID,
+        breaker: Breaker,
+        secret: bytes,
+        timeout_s: float,
+        *,
+        uses_tls: bool,
     ) -> None:
         self._operation, self._drive, self._breaker = operation, drive, breaker
-        self._secret, self._timeout_s = secret, timeout_s
+        self._secret, self._timeout_s, self._uses_tls = secret, timeout_s, uses_tls
         # Reads that share a channel share its system calls.
         self._depth = 8 if operation == "read" else 1
         self._channels: list[Channel] = []
@@ -62,8 +73,24 @@ class ChannelPool:
     def ticket(self, name: FileName, handle: str = "-") -> Ticket:
         return Ticket(self._secret, self._operation, self._drive, name, handle)
 
+    def stat_ticket(self, name: FileName) -> Ticket:
+        return Ticket(self._secret, "stat", self._drive, name, "-")
+
+    async def acquire(self) -> Channel | None:
+        """Like `pick`, but waits briefly for a first TLS channel that is being opened.
+
+        Over HTTP, each of the waiting requests would need a handshake of its own.
+        """
+        channel = self.pick()
+        if channel or not self._uses_tls or self._opening is None or self._opening.done():
+            return channel
+        with suppress(TimeoutError, NodeUnreachable):
+            async with self._breaker.guard():
+                await asyncio.wait([self._opening], timeout=_WAIT_FOR_FIRST_S)
+        return self.pick()
+
     def pick(self) -> Channel | None:
-        """None: use plain HTTP this time."""
+        """None: use HTTP this time."""
         if self._breaker.is_open:
             return None
         for channel in self._channels:
@@ -93,16 +120,16 @@ class ChannelPool:
                         connection = cleanup.enter_context(socket.socket(family))
                         connection.setblocking(False)
                         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                        probe_when_idle(connection)
                         await loop.sock_connect(connection, address)
-                        await self._upgrade(connection)
-                        self._channels.append(Channel(connection, self._breaker, self._timeout_s))
+                        self._channels.append(await self._upgrade(connection))
                         cleanup.pop_all()
                         return
         except OSError:
             pass  # requests go over HTTP, which reports what is wrong
         self._not_before = clock.monotonic() + _RETRY_S
 
-    async def _upgrade(self, connection: socket.socket) -> None:
+    async def _upgrade(self, connection: socket.socket) -> Channel:
         loop = asyncio.get_running_loop()
         granted = capability.issue(
             self._secret,
@@ -115,7 +142,15 @@ class ChannelPool:
             f"GET /drives/{self._drive}/channel HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\n"
             f"Upgrade: {PROTOCOL}\r\nAuthorization: Objstore {granted}\r\n\r\n"
         )
-        await loop.sock_sendall(connection, request.encode())
-        response = await loop.sock_recv(connection, 4096)
+        secured = None
+        if self._uses_tls:
+            context, host = tls.client_context(self._secret), self._breaker.address[0]
+            secured = await TlsSocket.connect(connection, context, host)
+            response = await secured.exchange(request.encode(), 4096)
+        else:
+            await loop.sock_sendall(connection, request.encode())
+            response = await loop.sock_recv(connection, 4096)
         if not (response.startswith(b"HTTP/1.1 101 ") and response.endswith(b"\r\n\r\n")):
             raise ConnectionError("The node refused the channel.")
+        has_stat = VERSION_2.encode() in response
+        return Channel(secured or connection, self._breaker, self._timeout_s, has_stat=has_stat)

@@ -6,6 +6,7 @@ connection broke is sent once more, because every operation may be repeated; a t
 
 import asyncio
 import secrets
+import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import Any
@@ -17,8 +18,9 @@ import orjson
 
 from core import clock
 from core.errors import DriveGone, NodeUnreachable, ShardMissing
+from core.io.keepalive import probe_when_idle
 from core.io.malloc import unfilled
-from storage_nodes.formats.channel import READ, READ_TRASHED, REQUEST, WRITE, WRITE_SYNC
+from storage_nodes.formats.channel import READ, READ_TRASHED, REQUEST, STAT, WRITE, WRITE_SYNC
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability, tls
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
@@ -31,6 +33,15 @@ _ATTEMPTS = 2
 _MAX_BYTES = 8 << 20
 _PAGE_OF_NAMES = 1000
 _CONNECTIONS_PER_NODE = 64
+# A TLS handshake costs more than several requests.
+_KEPT_OPEN_S = 600.0
+_MAX_STAT_BYTES = 1024
+
+
+def _new_socket(address: aiohttp.AddrInfoType) -> socket.socket:
+    connection = socket.socket(*address[:3])
+    probe_when_idle(connection)
+    return connection
 
 
 class HttpNode:
@@ -41,8 +52,8 @@ class HttpNode:
         self._secret = secret
         self._timeout_s = timeout_s
         url = urlsplit(self._address)
-        # Channels need a plain socket to the node itself.
-        self._is_direct = url.scheme == "http" and not url.path
+        # Channels need a connection to the node itself.
+        self._is_direct = not url.path
         self._uses_tls = url.scheme == "https"
         self.breaker = Breaker(
             url.hostname or "", url.port or (80 if url.scheme == "http" else 443)
@@ -50,7 +61,11 @@ class HttpNode:
         self._pools: dict[tuple[str, UUID], ChannelPool] = {}
         self._session = aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=timeout_s),
-            connector=aiohttp.TCPConnector(limit=_CONNECTIONS_PER_NODE),
+            connector=aiohttp.TCPConnector(
+                limit=_CONNECTIONS_PER_NODE,
+                keepalive_timeout=_KEPT_OPEN_S,
+                socket_factory=_new_socket,
+            ),
         )
 
     async def ask(
@@ -116,7 +131,14 @@ class HttpNode:
     def channels(self, operation: str, drive: UUID) -> ChannelPool:
         pool = self._pools.get((operation, drive))
         if pool is None:
-            pool = ChannelPool(operation, drive, self.breaker, self._secret, self._timeout_s)
+            pool = ChannelPool(
+                operation,
+                drive,
+                self.breaker,
+                self._secret,
+                self._timeout_s,
+                uses_tls=self._uses_tls,
+            )
             self._pools[operation, drive] = pool
             if self._session.closed or not self._is_direct:
                 pool.close()
@@ -169,8 +191,17 @@ class HttpShardStore:
         return HttpShardReader(self, name, found.size_bytes, trashed=trashed)
 
     async def stat(self, name: FileName) -> ShardStat | None:
-        found = await self.of_shard("GET", name, "stat")
+        found = await self._stat(name)
         return ShardStat.heard(found) if found else None
+
+    async def _stat(self, name: FileName) -> Any:
+        if (channel := await self.read_channels.acquire()) and channel.has_stat:
+            ticket = self.read_channels.stat_ticket(name).current()
+            place = memoryview(bytearray(_MAX_STAT_BYTES))
+            frame = REQUEST.pack(STAT, len(ticket), 0, 0) + ticket
+            with suppress(ConnectionError):
+                return orjson.loads(place[: await channel.request([frame], [place])])
+        return await self.of_shard("GET", name, "stat")
 
     async def trash(self, name: FileName) -> bool:
         return bool(await self.of_shard("POST", name, "trash"))
@@ -277,17 +308,17 @@ class HttpShardFile:
         self._check()
         length = sum(map(len, buffers))
         self._end = max(self._end, offset + length)
-        if length <= _MAX_BYTES and (channel := self._store.write_channels.pick()):
-            ticket = self._ticket.current()
-            head = REQUEST.pack(WRITE_SYNC if sync else WRITE, len(ticket), offset, length)
-            try:
+        try:
+            if length <= _MAX_BYTES and (channel := await self._store.write_channels.acquire()):
+                ticket = self._ticket.current()
+                head = REQUEST.pack(WRITE_SYNC if sync else WRITE, len(ticket), offset, length)
                 await channel.request([head + ticket, *buffers])
                 return
-            except ConnectionError:
-                pass  # repeated below
-            except BaseException:
-                self._is_open = False
-                raise
+        except ConnectionError:
+            pass  # repeated below
+        except BaseException:
+            self._is_open = False
+            raise
         joined = memoryview(b"".join(buffers))
         for start in range(0, len(joined), _MAX_BYTES) or [0]:
             piece = bytes(joined[start : start + _MAX_BYTES])
@@ -375,7 +406,7 @@ class HttpShardReader:
     async def read(self, offset: int, length: int) -> bytes:
         if not self._is_open:
             raise ShardMissing("The reader is closed.", shard=self.name)
-        if 0 < length <= _MAX_BYTES:
+        if 0 < length <= _MAX_BYTES and await self._store.read_channels.acquire():
             place = memoryview(unfilled(length))
             if reading := self.start_read(offset, [place]):
                 with suppress(ConnectionError):

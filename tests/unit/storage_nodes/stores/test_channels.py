@@ -1,27 +1,31 @@
 """Data channels to a real node, the fast read path over them, and the circuit breaker."""
 
 import asyncio
+import json
 import socket
+import time
 from random import Random
 from uuid import uuid4
 
 import pytest
 
 from core.errors import CapabilityRefused, NodeUnreachable, ShardMissing
-from storage_nodes.formats.channel import MAX_BYTES, READ, REQUEST, WRITE
+from storage_nodes.formats.channel import MAX_BYTES, READ, REQUEST, STAT, WRITE
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.node import capability, tls
 from storage_nodes.stores import channel_pool
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from tests.support import read_bench
 from tests.support.nodes import running_node
+from tests.support.repository import REPOSITORY
 
 CONTENT = Random(1).randbytes(7_000_001)
 
 
-@pytest.fixture(scope="module")
-def node():
-    with running_node(drives=12) as running:
+@pytest.fixture(scope="module", params=["false", "true"], ids=["plain", "tls"])
+def node(request):
+    with running_node(drives=12, settings={"OBJSTORE_NODES_TLS": request.param}) as running:
         yield running
 
 
@@ -74,6 +78,7 @@ async def test_a_ticket_covers_one_operation_on_one_segment(store):
     ticket = store.read_channels.ticket(name).current()
     for operation, given in (
         (WRITE, ticket),
+        (STAT, ticket),
         (READ, ticket.replace(str(name).encode(), str(other).encode(), 1)),
     ):
         with pytest.raises(CapabilityRefused):
@@ -99,6 +104,54 @@ async def test_a_node_that_refuses_channels_is_used_over_http(node, monkeypatch)
     assert await (await stored(store)).read(0, len(CONTENT)) == CONTENT
     assert store.write_channels.pick() is None
     await store.close()
+
+
+async def test_opening_and_reading_a_shard_takes_no_http_request(store, monkeypatch):
+    name = (await stored(store)).name
+    monkeypatch.setattr(store, "ask", None)
+    reader = await store.open(name)
+    assert await reader.read(0, reader.size) == CONTENT
+    assert await store.stat(ShardName(uuid4(), 1, 0)) is None
+
+
+async def test_a_node_of_version_1_is_sent_no_stat_frame(node, monkeypatch):
+    monkeypatch.setattr(channel_pool, "VERSION_2", "Never-Announced")
+    store = await connected(node.http())
+    monkeypatch.setattr(store.read_channels, "stat_ticket", None)
+    assert (await stored(store)).size == len(CONTENT)
+    await store.close()
+
+
+async def test_an_ordinary_socket_gets_the_golden_frames(node, store):
+    golden = json.loads((REPOSITORY / "tests/golden/data-channel-2.json").read_text())
+    secret, address = node.key.secret, store.node.breaker.address
+    granted = capability.issue(
+        secret, operation="channel", subject=str(store.drive), name=None, now=time.time()
+    )
+    ticket = store.read_channels.stat_ticket(ShardName(uuid4(), 1, 0)).current()
+    frame = golden["stat"].replace("LLLL", len(ticket).to_bytes(2, "little").hex())
+    connection = socket.create_connection(address, 60)
+    if node.address.startswith("https"):
+        connection = tls.client_context(secret).wrap_socket(connection, server_hostname=address[0])
+    with connection:
+        connection.sendall(
+            f"GET /drives/{store.drive}/channel HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\n"
+            f"Upgrade: objstore-data/1\r\nAuthorization: Objstore {granted}\r\n\r\n".encode()
+        )
+        assert connection.recv(999).decode() == golden["accepted"]
+        connection.sendall(bytes.fromhex(frame) + ticket)
+        assert connection.recv(999) == bytes.fromhex(golden["no such file"])
+
+
+@pytest.mark.parametrize("fault", ["name", "authority"])
+async def test_no_tls_channel_opens_without_a_valid_certificate(node, monkeypatch, fault):
+    host, port = "localhost" if fault == "name" else "127.0.0.1", node.address.rpartition(":")[2]
+    if fault == "authority":
+        monkeypatch.setattr(tls, "client_context", lambda _: tls._trusting((b"another cluster",)))
+    monkeypatch.setattr(channel_pool, "_WAIT_FOR_FIRST_S", 60)
+    http = HttpNode(f"https://{host}:{port}", secret=node.key.secret, timeout_s=60)
+    assert await http.channels("read", node.drives[0]).acquire() is None
+    await http.close()
 
 
 @pytest.mark.parametrize("is_coded", [True, False])

@@ -1,0 +1,13 @@
+"""TCP keepalive for connections that stay open while nobody uses them."""
+
+import socket
+
+_IDLE_S, _INTERVAL_S, _PROBES = 15, 5, 6
+
+
+def probe_when_idle(connection: socket.socket) -> None:
+    """The kernel then notices a peer that vanished, and no firewall forgets the connection."""
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _IDLE_S)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _INTERVAL_S)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES)
