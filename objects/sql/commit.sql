@@ -231,6 +231,11 @@ BEGIN
 
     IF true = ANY (limited) THEN
         quota_busy := hold_quotas(items, decisions, limited, wait);
+        IF quota_busy = '{}' AND NOT batch ? 'atomic' THEN
+            IF reserve_quotas(items, bodies, decisions, limited) THEN
+                limited := array_fill(false, ARRAY[cardinality(limited)]);
+            END IF;
+        END IF;
     END IF;
 
     -- Segments.

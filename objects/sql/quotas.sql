@@ -3,6 +3,7 @@
 -- True usage is `usage` plus `usage_delta` plus the parts of open uploads. Summing that for every write would
 -- be slow, so `quota_bound` caches an upper bound: whatever can grow is added to it under the quota's lock,
 -- while deletes and aborts take no lock and are not subtracted. A write is refused only after a recount.
+-- A batch that fits as a whole is checked once; the rows of any other are checked one by one.
 -- A bound is valid for one revision of its bucket or tenant, and can be deleted at any time.
 
 -- The quotas that apply to a bucket: its own and its tenant's.
@@ -45,7 +46,15 @@ CREATE OR REPLACE FUNCTION quota_outcome(
                 WHEN more_objects > 0 AND used_objects > q.objects THEN 'quota ' || q.scope || ' objects' END
 $$;
 
--- The same for a change that this transaction has made and added to the bound. Needs the quota's lock.
+-- Make the bound exact. Needs the quota's lock.
+CREATE OR REPLACE FUNCTION recount_quota(q quota, OUT bytes bigint, OUT objects bigint) LANGUAGE sql AS $$
+    INSERT INTO quota_bound AS b SELECT q.id, q.revision, u.bytes, u.objects, now() FROM quota_usage(q.scope, q.id) u
+    ON CONFLICT (id) DO UPDATE SET (revision, bytes, objects, counted)
+        = (excluded.revision, excluded.bytes, excluded.objects, excluded.counted)
+    RETURNING b.bytes, b.objects
+$$;
+
+-- The outcome of a change that this transaction has made and added to the bound. Needs the quota's lock.
 CREATE OR REPLACE FUNCTION check_quota(q quota, more_bytes bigint, more_objects bigint) RETURNS text
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -56,10 +65,7 @@ BEGIN
     END IF;
     SELECT b.bytes, b.objects INTO used FROM quota_bound b WHERE b.id = q.id AND b.revision = q.revision;
     IF NOT FOUND OR quota_outcome(q, used.bytes, used.objects, more_bytes, more_objects) IS NOT NULL THEN
-        SELECT * INTO used FROM quota_usage(q.scope, q.id);
-        INSERT INTO quota_bound VALUES (q.id, q.revision, used.bytes, used.objects, now())
-        ON CONFLICT (id) DO UPDATE SET (revision, bytes, objects, counted)
-            = (excluded.revision, excluded.bytes, excluded.objects, excluded.counted);
+        SELECT * INTO used FROM recount_quota(q);
     END IF;
     RETURN quota_outcome(q, used.bytes, used.objects, more_bytes, more_objects);
 END
@@ -103,6 +109,44 @@ BEGIN
         END IF;
     END LOOP;
     RETURN busy;
+END
+$$;
+
+-- Add the most that a batch can grow to the bounds of its quotas, whose locks are held. True if all of it
+-- fits: then no row needs a check of its own. It is all rows or none, because the recount for one row would
+-- drop what was reserved for later ones. What is reserved and not used only loosens a bound.
+CREATE OR REPLACE FUNCTION reserve_quotas(items jsonb, bodies jsonb, decisions jsonb, limited boolean[])
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    more_bytes bigint[];
+    more_objects bigint[];
+    kind text;
+    d integer;
+    q quota;
+BEGIN
+    FOR i IN 0 .. jsonb_array_length(items) - 1 LOOP
+        kind := items -> i ->> 'kind';
+        d := (items -> i -> 'decision')::integer + 1;
+        CONTINUE WHEN NOT (limited[d] AND is_metered(kind));
+        IF kind NOT IN ('put', 'part') THEN
+            RETURN false;
+        END IF;
+        more_bytes[d] := coalesce(more_bytes[d], 0) + (bodies -> i -> 'size')::bigint;
+        more_objects[d] := coalesce(more_objects[d], 0) + (kind = 'put')::integer;
+    END LOOP;
+    FOR i IN 1 .. cardinality(limited) LOOP
+        CONTINUE WHEN more_objects[i] IS NULL;
+        FOR q IN SELECT * FROM quotas_of((decisions -> i - 1 ->> 'bucket')::uuid) LOOP
+            UPDATE quota_bound b SET bytes = b.bytes + more_bytes[i], objects = b.objects + more_objects[i]
+            WHERE b.id = q.id AND b.revision = q.revision
+              AND (b.bytes + more_bytes[i] > q.bytes OR b.objects + more_objects[i] > q.objects) IS NOT TRUE;
+            IF NOT FOUND THEN
+                PERFORM recount_quota(q);
+                RETURN false;
+            END IF;
+        END LOOP;
+    END LOOP;
+    RETURN true;
 END
 $$;
 

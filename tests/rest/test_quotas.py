@@ -2,6 +2,7 @@
 
 import io
 import json
+import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -193,6 +194,54 @@ def test_a_refusal_leaves_the_rest_of_its_batch(api, other, bucket, site):
 
     assert [one.outcome for one in outcomes] == ["done", "quota bucket bytes", "done", "done"]
     assert used(api, bucket) == (10, 2)
+
+
+def test_a_batch_that_fits_is_accounted_once(api, bucket, site):
+    limit(api, bucket, quota_bytes=100, quota_objects=21)
+    put(api, bucket, "first", 0)
+    rows = [empty_put(api, bucket, str(n), 5) for n in range(20)]
+
+    bridge.run(site.store.commits._send(rows))
+
+    deltas = "SELECT bytes, objects FROM usage_delta WHERE bucket_id = %s ORDER BY 1"
+    assert statements.rows(deltas, rows[0].body["bucket_id"]) == [(0, 1), (100, 20)]
+    assert [put(api, bucket, "first", 1), put(api, bucket, "empty", 0)] == [403, 403]
+
+
+def test_batches_are_decided_as_their_rows_would_be_one_by_one(api, site):
+    buckets, chance, stored, seen = (
+        [api.new_bucket(), api.new_bucket()],
+        random.Random(1),
+        {},
+        set(),
+    )
+    command("tenant", "set", api.tenant.name, "--quota", "150")
+    limit(api, buckets[0], quota_objects=9)
+
+    def expected(bucket, key, size):
+        after = stored | {(bucket, key): size}
+        if sum(name == buckets[0] for name, _ in after) > 9:
+            return "quota bucket objects"
+        if sum(after.values()) > 150:
+            return "quota tenant bytes"
+        stored.update(after)
+        return "done"
+
+    for _ in range(60):
+        puts = [
+            (chance.choice(buckets), str(chance.randrange(16)), chance.randrange(20))
+            for _ in range(chance.randint(1, 6))
+        ]
+        sent = bridge.run(site.store.commits._send([empty_put(api, *one) for one in puts]))
+        outcomes = [one.outcome for one in sent]
+        assert outcomes == [expected(*one) for one in puts]
+        seen.update(outcomes)
+        bucket, key = chance.choice(list(stored))
+        api.s3("DELETE", f"/{bucket}/{key}")
+        del stored[bucket, key]
+
+    assert len(seen) == 3
+    assert sum(used(api, bucket)[0] for bucket in buckets) == sum(stored.values())
 
 
 def test_concurrent_gateways_fill_a_quota_exactly(api, site):
