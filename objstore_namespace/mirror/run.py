@@ -26,8 +26,9 @@ from replication.models import Transfer
 
 Purpose, State = Mirror.Purpose, Mirror.State
 
-# A move gives up its fence after this long, and tries again later.
-FENCE_S = 3.0
+# How long each attempt of a move may refuse writes. With one fixed limit, a bucket under constant
+# writes could never move over a slow link.
+FENCES_S = (3.0, 3.0, 6.0, 12.0)
 # It sets the fence only when no more than this is left to send.
 _FENCE_ITEMS, _FENCE_BYTES = 100, 32 << 20
 _CATCH_UP_S = 5.0
@@ -48,7 +49,8 @@ REMOVING = failpoints.declare(
 )
 
 
-def steps(mirror: Mirror) -> Iterator[None]:
+def steps(mirror: Mirror, timeouts: int) -> Iterator[None]:
+    """`TimeoutError` if a move's last step is too slow, as it was `timeouts` times before."""
     here = membership.require()
     if mirror.purpose == Purpose.DROP:
         yield from _drop(here, mirror)
@@ -59,7 +61,7 @@ def steps(mirror: Mirror) -> Iterator[None]:
     elif mirror.purpose == Purpose.MERGE:
         yield from _merge(here, mirror)
     elif mirror.purpose == Purpose.MOVE:
-        yield from _move(here, mirror)
+        yield from _move(here, mirror, FENCES_S[timeouts % len(FENCES_S)])
 
 
 def _follow(here: Membership, mirror: Mirror) -> Iterator[None]:
@@ -114,7 +116,7 @@ def _drop(here: Membership, mirror: Mirror) -> Iterator[None]:
     Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.DROP).delete()
 
 
-def _move(here: Membership, mirror: Mirror) -> Iterator[None]:
+def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
     if mirror.state in (State.COPYING, State.FOLLOWING):
         with roles.locked(mirror.bucket_id) as (bucket, role):
             if role == FENCED:  # by a run that was killed
@@ -125,7 +127,7 @@ def _move(here: Membership, mirror: Mirror) -> Iterator[None]:
         while not _is_nearly_done(sender):
             yield from _send_all(sender)
             yield
-        _close(sender)
+        _close(sender, fence_s)
         CLOSED.hit()
     if mirror.state == State.SWITCHING:
         _switch(here, mirror)
@@ -158,8 +160,8 @@ def _is_nearly_done(sender: Sender) -> bool:
     return bool(left["items"] <= _FENCE_ITEMS and left["bytes"] <= _FENCE_BYTES)
 
 
-def _close(sender: Sender) -> None:
-    """Refuse writes, send the rest, and stop being the home. Raises if that takes too long."""
+def _close(sender: Sender, fence_s: float) -> None:
+    """Refuse writes, send the rest, and stop being the home. `TimeoutError` after `fence_s`."""
     mirror = sender.mirror
     # Once closed, the bucket stays so until the directory answers.
     calls.call_directory(sender.here, names.confirm_home, **_identity(sender.here, mirror))
@@ -169,7 +171,7 @@ def _close(sender: Sender) -> None:
         fence, fenced_at = roles.set_role(bucket, FENCED), time.monotonic()
     try:
         FENCING.hit()
-        _send_the_rest(sender, fenced_at + FENCE_S)
+        _send_the_rest(sender, fenced_at + fence_s)
         with roles.locked(mirror.bucket_id) as (bucket, _):
             ready = Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MOVE, scan__isnull=True)
             if not (roles.has_fence(bucket.id, fence) and ready.update(state=State.SWITCHING)):
@@ -198,10 +200,11 @@ def _send_the_rest(sender: Sender, deadline: float) -> None:
             return
         else:
             time.sleep(0.05)
-    cause = (
-        "its replication has a backlog" if backlog.exists() else "its last changes took too long"
-    )
-    raise OperationAborted(f"The bucket was not switched yet, because {cause}.")
+    if backlog.exists():
+        raise OperationAborted(
+            "The bucket was not switched yet, because its replication has a backlog."
+        )
+    raise TimeoutError
 
 
 def _switch(here: Membership, mirror: Mirror) -> None:

@@ -53,7 +53,7 @@ SENT = failpoints.declare(
 
 
 class Sender:
-    """`timeout_s` bounds each step, which otherwise lasts as long as the other cell is alive."""
+    """A batch raises `TimeoutError` after `timeout_s`, or else lasts while the other cell lives."""
 
     def __init__(self, here: Membership, mirror: Mirror, cell: str, *, merges: bool) -> None:
         self.here, self.mirror, self.cell, self._merges = here, mirror, cell, merges
@@ -178,34 +178,31 @@ class Sender:
         async def add_key(row: Row) -> None:
             row["data_key"] = await data.export_key(store, row)
 
-        try:
-            async with asyncio.timeout(self.timeout_s):
-                await asyncio.gather(*(attempt(row, 0, add_key(row)) for row in uploads))
-                uploads = [row for row in uploads if row["id"] not in failed]
-                answer = await self._call(
-                    receiver.offer_items,
-                    versions=versions,
-                    uploads=uploads,
-                    gone=gone,
-                    tiers=await self._needed_tiers(store),
-                )
-                failed |= answer["failed"]
-                needed = answer["needed"]
-                await asyncio.gather(
-                    *(
-                        attempt(row, row["size"], self._send_version(store, row, needed[row["id"]]))
-                        for row in versions
-                        if row["id"] in needed
-                    ),
-                    *(
-                        attempt(row, part["size"], self._send_part(store, row, part))
-                        for row in uploads
-                        for part in row["sent_parts"]
-                        if part["number"] in needed.get(row["id"], ())
-                    ),
-                )
-        except TimeoutError:
-            raise OperationAborted("The last changes took too long to send.") from None
+        async with asyncio.timeout(self.timeout_s):
+            await asyncio.gather(*(attempt(row, 0, add_key(row)) for row in uploads))
+            uploads = [row for row in uploads if row["id"] not in failed]
+            answer = await self._call(
+                receiver.offer_items,
+                versions=versions,
+                uploads=uploads,
+                gone=gone,
+                tiers=await self._needed_tiers(store),
+            )
+            failed |= answer["failed"]
+            needed = answer["needed"]
+            await asyncio.gather(
+                *(
+                    attempt(row, row["size"], self._send_version(store, row, needed[row["id"]]))
+                    for row in versions
+                    if row["id"] in needed
+                ),
+                *(
+                    attempt(row, part["size"], self._send_part(store, row, part))
+                    for row in uploads
+                    for part in row["sent_parts"]
+                    if part["number"] in needed.get(row["id"], ())
+                ),
+            )
         if self._broken is not None:
             raise self._broken
         return failed

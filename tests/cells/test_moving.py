@@ -10,7 +10,7 @@ import requests
 from tests.cells.writers import Writers
 from tests.support.cells import error_code, history, move, wait_until_moved
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(600)]
 
 CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 SETTINGS = ("versioning", "lifecycle_configuration", "policy", "tagging", "cors", "encryption")
@@ -121,6 +121,22 @@ def test_a_move_keeps_versions_uploads_locks_encryption_and_settings(east, west)
     )
     newest = east.s3.put_object(Bucket=bucket, Key="history", Body=b"new")["VersionId"]
     assert west.s3.head_object(Bucket=bucket, Key="history")["VersionId"] == newest
+
+
+@pytest.fixture
+def slow_last_step(west):
+    """As over a slow link, the last step of a move takes longer than its first limit."""
+    control = west.store.home / "failpoints"
+    control.write_text("namespace.fenced=delay:3100*")
+    yield
+    control.write_text("")
+
+
+def test_a_move_gets_more_time_when_its_last_step_is_always_slow(east, west, slow_last_step):
+    bucket = west.bucket()
+    west.s3.put_object(Bucket=bucket, Key="a", Body=b"kept")
+    move(bucket, west, east)
+    assert east.patient.get_object(Bucket=bucket, Key="a")["Body"].read() == b"kept"
 
 
 def test_a_move_under_writes_loses_none_and_brings_no_deleted_object_back(east, west):

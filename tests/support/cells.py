@@ -147,6 +147,7 @@ def wait_until_moved(bucket, source, target):
     wait_for(
         is_over,
         "the move",
+        within_s=240,
         tail=lambda: _mirrors(source, target),
     )
 

@@ -15,19 +15,26 @@ from workers.runtime.registry import handles
 
 # An outage or a refusal is for an operator to end, so it costs no attempt.
 RETRY_AFTER_S, REFUSED_RETRY_AFTER_S = 2.0, 10.0
+_TOO_SLOW = "The bucket was not switched yet, because its last changes took too long."
 
 
 @handles(MIRROR)
 def mirror(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
-    """The mirror's row holds the position, so the cursor only counts steps."""
-    rows, done = Mirror.objects.filter(pk=subject), cursor or 0
+    """The mirror's row holds the position, so the cursor only counts steps and time-outs."""
+    rows = Mirror.objects.filter(pk=subject)
+    done, timeouts = cursor if isinstance(cursor, list) else (0, 0)
     if (row := rows.first()) is None:
         return
     try:
-        for _ in run.steps(row):
+        for _ in run.steps(row, timeouts):
             context.check()
             done += 1
-            yield Step(done=done, cursor=done)
+            yield Step(done=done, cursor=[done, timeouts])
+    except TimeoutError as error:
+        context.check()
+        rows.update(last_error=_TOO_SLOW)
+        yield Step(done=done, cursor=[done, timeouts + 1])
+        raise NotYet(_TOO_SLOW, after_s=RETRY_AFTER_S) from error
     except StoreError as error:
         context.check()
         rows.update(last_error=error.message)
