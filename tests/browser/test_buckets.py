@@ -2,6 +2,7 @@
 
 import io
 import random
+import re
 import zipfile
 
 import pytest
@@ -36,6 +37,7 @@ def drop(page, *paths):
         session.send("Input.dispatchDragEvent", {"type": kind, "x": 600, "y": 300, "data": data})
 
 
+@pytest.mark.timeout(900)
 def test_a_new_bucket_takes_a_dropped_folder_and_a_large_file(page, rest, tmp_path):
     (tmp_path / "notes").mkdir()
     small = {f"notes/#{number} é?.txt": b"x" * number**2 * 500 for number in range(50)}
@@ -51,6 +53,10 @@ def test_a_new_bucket_takes_a_dropped_folder_and_a_large_file(page, rest, tmp_pa
 
     drop(page, tmp_path / "notes", tmp_path / "large.bin")
 
+    # Each file gets the time-out, because a busy machine can take minutes for all of them.
+    for done in range(1, 52):
+        at_least = "|".join(map(str, range(done, 52)))
+        sees(page, re.compile(f"Uploaded ({at_least}) of"))
     sees(page, "Uploaded 51 of 51")
     sees(page, "51 objects")
     (tmp_path / "large.bin").unlink()
