@@ -20,6 +20,7 @@ from pathlib import Path
 from uuid import UUID
 
 from core.errors import ConfigurationError, StoreError
+from journal.rebuild.spool import Spool
 from storage_nodes.formats.shard_file import HEADER_SIZE, footer_size, parse_footer
 from storage_nodes.formats.shard_file import parse_header as parse_shard_header
 from storage_nodes.formats.shard_name import (
@@ -62,7 +63,7 @@ class Directory:
         identity = read_identity(self._root.fd, self.cluster)
         self.drive = identity.drive
         self._lock = lock(self._root.fd)
-        self.shards: list[FoundShard] = []
+        self.shards = Spool(FoundShard)
         self.trashed: dict[ShardName, Path] = {}
         # Names of files that are not what they should be, and why.
         self.damaged: dict[str, str] = {}
@@ -84,10 +85,13 @@ class Directory:
 
     def survey(self) -> None:
         """Look at the header and the footer of every shard, and at the trash."""
-        for folder in sorted((self.path / SHARDS).glob("??/??")):
-            for path, name in self._named(folder):
-                if isinstance(name, ShardName):
-                    self._look_at(path, name)
+        shards = Spool(FoundShard)
+        for parent in sorted((self.path / SHARDS).glob("??")):
+            for folder in sorted(parent.glob("??")):
+                for path, name in self._named(folder):
+                    if isinstance(name, ShardName) and (found := self._look_at(path, name)):
+                        shards.append(found)
+        self.shards = shards
         for path, name in self._named(self.path / "trash", prefix=True):
             if isinstance(name, ShardName):
                 self.trashed[name] = path
@@ -122,12 +126,10 @@ class Directory:
 
     def _look_at(self, path: Path, name: ShardName) -> FoundShard | None:
         try:
-            found = _examine(path, name, self.cluster)
+            return _examine(path, name, self.cluster)
         except (StoreError, OSError) as why:
             self.damaged[str(name)] = str(why)
             return None
-        self.shards.append(found)
-        return found
 
     def _named(self, folder: Path, *, prefix: bool = False) -> Iterator[tuple[Path, FileName]]:
         try:

@@ -17,11 +17,20 @@ import urllib3
 from core import clock
 from core.errors import ConfigurationError
 from journal.rebuild.directories import Directory, FoundShard
+from journal.rebuild.spool import Spool
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability, tls
 
 # Surveying a large hard disk takes hours.
 _TIMEOUT = urllib3.Timeout(connect=10, read=24 * 3600)
+
+
+class _Survey(msgspec.Struct, array_like=True):
+    shards: list[FoundShard]
+    trashed: list[ShardName]
+    damaged: dict[str, str]
+    # Where further shards begin. An earlier release sends all of them at once.
+    offset: int | None = None
 
 
 class RemoteHost:
@@ -84,9 +93,17 @@ class RemoteDirectory(Directory):
         return found
 
     def survey(self) -> None:
-        result = tuple[list[FoundShard], list[ShardName], dict[str, str]]
-        self.shards, trashed, self.damaged = self._host.ask(result, "survey", self.drive)
-        self.trashed = dict.fromkeys(trashed, self.path / "trash")
+        found = self._host.ask(_Survey, "survey", self.drive, "paged")
+        self.shards, self.damaged = Spool(FoundShard), found.damaged
+        self.trashed = dict.fromkeys(found.trashed, self.path / "trash")
+        page, offset = found.shards, found.offset
+        while True:
+            for shard in page:
+                self.shards.append(shard)
+            if offset is None:
+                return
+            result = tuple[list[FoundShard], int | None]
+            page, offset = self._host.ask(result, "shards", self.drive, offset)
 
     def file(self, name: FileName) -> Path:
         """A local copy, which is empty if the host could not open the file."""

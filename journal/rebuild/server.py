@@ -82,9 +82,12 @@ def _run(directory: Directory, operation: str, name: str = "", reason: str = "")
         case "purged_until":
             return directory.purged_until()
         case "survey":
-            directory.shards = []  # a rebuild may be run again
             directory.survey()
-            return directory.shards, list(directory.trashed), directory.damaged
+            if name == "paged":
+                return [], list(directory.trashed), directory.damaged, 0
+            return list(directory.shards), list(directory.trashed), directory.damaged
+        case "shards":
+            return directory.shards.page(int(name))
         case "restore":
             return directory.restore(ShardName.parse(name))
         case "quarantine" if "/" not in reason:

@@ -12,12 +12,13 @@ their names.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
+import msgspec
 import psycopg
 
 from core.names import made_at
@@ -35,10 +36,19 @@ UNCOMMITTED = "uncommitted-upload"
 UNKNOWN_RECORDS = "unknown-records"
 NOT_THERE = "The drive was missing when the database was rebuilt."
 
+# The database sorts the shards by segment, because they may not fit in memory.
+_FOUND = "CREATE TEMP TABLE found_shard (id uuid, drive_and_shard text) ON COMMIT DROP"
 _SEGMENTS = """
-SELECT id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed
-FROM segment ORDER BY id
+SELECT shards, id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed
+FROM segment LEFT JOIN (
+    SELECT id, array_agg(drive_and_shard) AS shards FROM found_shard GROUP BY id) found USING (id)
+ORDER BY id
 """
+_UNKNOWN_SEGMENTS = """
+SELECT array_agg(drive_and_shard), id FROM found_shard
+WHERE NOT EXISTS (SELECT FROM segment WHERE segment.id = found_shard.id) GROUP BY id ORDER BY id
+"""
+_DECODER = msgspec.json.Decoder(tuple[int, FoundShard])
 _DRIVES = "SELECT id, uuid, path FROM drive"
 _FOUND_AT = "UPDATE drive SET path = %s WHERE id = %s AND path <> %s"
 _GONE = """
@@ -68,8 +78,12 @@ _NAMED = """
 SELECT "offset" FROM extent WHERE segment_id = %s
 """
 _MADE = """
-SELECT (payload #>> '{body,id}')::uuid FROM event WHERE kind IN ('put', 'complete', 'part', 'move')
+CREATE TEMP TABLE journaled_record ON COMMIT DROP AS
+SELECT (payload #>> '{body,id}')::uuid AS id FROM event
+WHERE kind IN ('put', 'complete', 'part', 'move');
+CREATE INDEX ON journaled_record (id)
 """
+_MADE_AMONG = "SELECT id FROM journaled_record WHERE id = ANY (%s::uuid[])"
 
 
 @dataclass(slots=True)
@@ -111,22 +125,20 @@ class Reconciler:
         self._by_drive: dict[int, Directory] = {}
         self._strangers: list[Directory] = []
         self._away: set[int] = set()
+        # Only the segment that `_with_shards` is at.
         self._found: dict[UUID, Layouts] = defaultdict(
             lambda: defaultdict(lambda: defaultdict(dict))
         )
         self._trashed: dict[ShardName, dict[int, Directory]] = defaultdict(dict)
+        self.newest_epoch = 1
         self._learn(directories)
-        self.newest_epoch = max(
-            (epoch for layouts in self._found.values() for epoch in layouts), default=1
-        )
+        self._stage_shards()
 
     def run(self, began: datetime) -> None:
         """`began`: when the snapshot was taken; younger records must have an entry."""
-        rows = self._connection.execute(_SEGMENTS).fetchall()
-        known = {row[0] for row in rows}
-        made = {row[0] for row in self._connection.execute(_MADE)}
+        self._connection.execute(_MADE)
         lost: list[UUID] = []
-        for row in rows:
+        for row in self._with_shards(_SEGMENTS):
             segment = Segment(
                 row[0], row[1], row[2], row[3], row[4], list(row[5]), row[6], row[7], row[8]
             )
@@ -139,13 +151,13 @@ class Reconciler:
             if segment.state == "writing":
                 self._quarantine(segment.id, UNCOMMITTED)
             elif segment.state == "open":
-                self._look_for_records(segment, made, began)
+                self._look_for_records(segment, began)
                 self._move_to_where_found(segment)
                 if self._reach(segment) and not self._present(segment):
                     lost.append(segment.id)
             elif not self._settle(segment):
                 lost.append(segment.id)
-        for unknown in sorted(set(self._found) - known):
+        for (unknown,) in self._with_shards(_UNKNOWN_SEGMENTS):
             self._quarantine(unknown, UNKNOWN)
         self._report.segments_lost = [str(each) for each in lost]
         [unreadable] = self._connection.execute(_UNREADABLE, (lost,)).fetchone() or (0,)
@@ -157,7 +169,7 @@ class Reconciler:
         Newer files are expected, and are left for garbage collection.
         """
         lost: list[UUID] = []
-        for row in self._connection.execute(_SEGMENTS).fetchall():
+        for row in self._with_shards(_SEGMENTS):
             segment = Segment(
                 row[0], row[1], row[2], row[3], row[4], list(row[5]), row[6], row[7], row[8]
             )
@@ -193,15 +205,32 @@ class Reconciler:
                 " not used until it is registered"
             )
         for drive, directory in self._by_drive.items():
-            for shard in directory.shards:
-                name = shard.name
-                self._found[name.segment][name.epoch][name.index][drive] = shard
             for name in directory.trashed:
                 self._trashed[name][drive] = directory
-            self._report.shards_verified += len(directory.shards)
             self._report.shards_damaged += [
                 f"{directory.path}: {name}: {why}" for name, why in directory.damaged.items()
             ]
+
+    def _stage_shards(self) -> None:
+        self._connection.execute(_FOUND)
+        with self._connection.cursor().copy("COPY found_shard FROM STDIN") as copy:
+            for drive, directory in self._by_drive.items():
+                for shard in directory.shards:
+                    encoded = msgspec.json.encode((drive, shard)).decode()
+                    copy.write_row((shard.name.segment, encoded))
+                    self.newest_epoch = max(self.newest_epoch, shard.name.epoch)
+                    self._report.shards_verified += 1
+        self._connection.execute("ANALYZE found_shard")
+
+    def _with_shards(self, query: str) -> Iterator[list[Any]]:
+        """The rows of a query, without the first column, whose shards are put in `_found`."""
+        with self._connection.cursor(name="segments") as cursor:
+            for shards, *row in cursor.execute(query):
+                self._found.clear()
+                for drive, shard in map(_DECODER.decode, shards or ()):
+                    name = shard.name
+                    self._found[name.segment][name.epoch][name.index][drive] = shard
+                yield row
 
     # -- segments that have come to rest ----------------------------------------------------------
 
@@ -335,7 +364,7 @@ class Reconciler:
         told = "" if kept else " (could not be linked)"
         self._report.quarantined.append(f"{directory.path}: {name}: {reason}{told}")
 
-    def _look_for_records(self, segment: Segment, made: set[UUID], began: datetime) -> None:
+    def _look_for_records(self, segment: Segment, began: datetime) -> None:
         """Records of an open pack that neither an extent nor any entry knows."""
         named = {row[0] for row in self._connection.execute(_NAMED, (segment.id,))}
         for index, holders in self._found.get(segment.id, {}).get(segment.epoch, {}).items():
@@ -350,10 +379,11 @@ class Reconciler:
                 strays = [
                     record
                     for record in scan(content, segment.id)
-                    if record.position not in named
-                    and record.version_id not in made
-                    and made_at(record.version_id) >= began
+                    if record.position not in named and made_at(record.version_id) >= began
                 ]
+                ids = [record.version_id for record in strays]
+                made = {row[0] for row in self._connection.execute(_MADE_AMONG, (ids,))}
+                strays = [record for record in strays if record.version_id not in made]
                 if strays:
                     self._keep(directory, name, UNKNOWN_RECORDS)
                 self._report.records_without_entry += [

@@ -9,7 +9,7 @@ of places and segments by the number drawn with them; what was deleted stays del
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import groupby
+from itertools import groupby, islice
 from operator import itemgetter
 from pathlib import Path
 from typing import Any, LiteralString
@@ -20,6 +20,7 @@ from psycopg import sql
 
 from core.errors import ConfigurationError
 from journal import schema
+from journal.rebuild.bulk_load import without_indexes
 from journal.rebuild.history import History
 from journal.rebuild.report import Report
 from journal.rebuild.succession import Came, Went, superseded
@@ -34,6 +35,7 @@ _STAGED = {"version": "made", "upload": "begun", "part": "sent", "extent": "lyin
 MARGIN = 1_000_000
 EPOCH_MARGIN = 1000
 _FLUSH = 256 << 10
+_COPY_ROWS = 10_000
 
 _PREPARE = """
 CREATE TEMP TABLE {snap} (payload jsonb NOT NULL) ON COMMIT DROP;
@@ -95,16 +97,17 @@ def refuse_unless_empty(connection: Connection) -> None:
 def fill(connection: Connection, history: History, report: Report) -> None:
     """All tables but what only drives can tell."""
     _run(connection, "stage.sql")
-    for name in BY_NAME:
-        _prepare(connection, name)
-        _triggers(connection, name, "DISABLE")
-    _stage(connection, history, report)
-    for table in TABLES:
-        if table.kind is not None:
-            _place_rows(connection, table, report)
-        elif table.name == "version":
-            _place_objects(connection, report)
-    connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
+    with without_indexes(connection, ("version", "extent")):
+        for name in BY_NAME:
+            _prepare(connection, name)
+            _triggers(connection, name, "DISABLE")
+        _stage(connection, history, report)
+        for table in TABLES:
+            if table.kind is not None:
+                _place_rows(connection, table, report)
+            elif table.name == "version":
+                _place_objects(connection, report)
+        connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
     for name in BY_NAME:
         _triggers(connection, name, "ENABLE")
     _set_sequences(connection, history)
@@ -148,6 +151,7 @@ def _place_objects(connection: Connection, report: Report) -> None:
     )
     for table, staged in _STAGED.items():
         _count(connection, report, table, _one(connection, _counting(staged)))
+        connection.execute(sql.SQL("TRUNCATE {}").format(sql.Identifier(staged)))
 
 
 def _stage(connection: Connection, history: History, report: Report) -> None:
@@ -228,10 +232,11 @@ def _tell_stories(connection: Connection) -> None:
     """`superseded_at` of keys that lost versions; one story at a time in memory."""
     with connection.cursor(name="story") as cursor:
         cursor.execute(_STORY)
-        ends = list(_ends(cursor))
-    with connection.cursor().copy("COPY superseded (id, at) FROM STDIN") as copy:
-        for row in ends:
-            copy.write_row(row)
+        ends = _ends(cursor)
+        while batch := list(islice(ends, _COPY_ROWS)):
+            with connection.cursor().copy("COPY superseded (id, at) FROM STDIN") as copy:
+                for row in batch:
+                    copy.write_row(row)
 
 
 def _ends(rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[UUID, Any]]:

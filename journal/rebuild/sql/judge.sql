@@ -20,6 +20,8 @@ CREATE TEMP TABLE made (LIKE version) ON COMMIT DROP;
 ALTER TABLE made ADD known boolean NOT NULL DEFAULT false;
 INSERT INTO made
 SELECT r.*, true FROM snap_version s, jsonb_populate_record(pg_temp.version_defaults(), s.payload -> 'body') r;
+-- Unlike DROP, this frees the disk space before the transaction ends.
+TRUNCATE snap_version;
 INSERT INTO made
 SELECT r.*, false
 FROM event e, jsonb_populate_record(pg_temp.version_defaults(), CASE WHEN e.kind = 'marker' THEN
@@ -131,6 +133,7 @@ INSERT INTO lying
 SELECT r.* FROM snap_extent s, jsonb_populate_record(pg_temp.extent_defaults(), s.payload -> 'body') r
 WHERE EXISTS (SELECT FROM made m WHERE m.id = r.version_id)
    OR EXISTS (SELECT FROM sent p WHERE p.id = r.part_id);
+TRUNCATE snap_extent;
 INSERT INTO lying (version_id, part_id, position, segment_id, "offset", record_size, skip, length)
 SELECT m.id, p.id, x.place - 1, (x.one ->> 0)::uuid, (x.one ->> 1)::bigint, (x.one ->> 2)::bigint,
        (x.one ->> 3)::bigint, (x.one ->> 4)::bigint

@@ -15,10 +15,13 @@ SELECT {upload} FROM begun u WHERE EXISTS (SELECT FROM bucket b WHERE b.id = u.b
 INSERT INTO part ({part})
 SELECT {part} FROM sent p WHERE EXISTS (SELECT FROM upload u WHERE u.id = p.upload_id);
 
+-- `version` has no index yet, so this must be a join: under an OR, each row would scan the table.
+ANALYZE version (id, bucket_id), lying;
 INSERT INTO extent ({extent})
-SELECT {extent} FROM lying x
-WHERE EXISTS (SELECT FROM version v WHERE v.id = x.version_id)
-   OR EXISTS (SELECT FROM part p WHERE p.id = x.part_id);
+SELECT {extent} FROM lying x WHERE EXISTS (SELECT FROM version v WHERE v.id = x.version_id)
+ORDER BY segment_id, "offset";
+INSERT INTO extent ({extent})
+SELECT {extent} FROM lying x WHERE EXISTS (SELECT FROM part p WHERE p.id = x.part_id);
 
 INSERT INTO usage (bucket_id, bytes, objects, versions)
 SELECT bucket_id, sum(size), count(*) FILTER (WHERE is_latest AND NOT is_marker), count(*)
