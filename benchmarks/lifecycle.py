@@ -3,14 +3,18 @@
 Buckets are filled with empty objects by SQL. The job's handler runs in this process.
 """
 
+import argparse
 import os
 import statistics
 import time
+from collections.abc import Callable
+from pathlib import Path
 
 import django
 import psycopg
 
-from benchmarks.own_store import own_store
+from benchmarks import processes
+from benchmarks.own_store import own_store, wait_until_idle
 from core import config
 from tests.s3.accounts import patient_client
 
@@ -35,7 +39,45 @@ def one_pass() -> tuple[float, int]:
     return time.monotonic() - began, last.done
 
 
+def compare(
+    home: Path, ways: dict[str, Callable[[], None]], fill: Callable[[], None], rounds: int
+) -> None:
+    """Empty the bucket in both ways, in alternating order, after one round of warm-up."""
+    rates: dict[str, list[float]] = {name: [] for name in ways}
+    cpu_s: dict[str, list[float]] = {name: [] for name in ways}
+    for number in range(rounds + 1):
+        for name in sorted(ways, reverse=number % 2 == 1):
+            fill()
+            used_s, began = _cpu_s(home), time.monotonic()
+            ways[name]()
+            if number:
+                rates[name].append(EXPIRED / (time.monotonic() - began))
+                cpu_s[name].append(_cpu_s(home) - used_s)
+    for name, found in rates.items():
+        print(
+            f"{name}: {statistics.median(found):,.0f}/s ({min(found):,.0f} to {max(found):,.0f}),"
+            f" {statistics.median(cpu_s[name]):.2f} CPU-seconds a round"
+        )
+    first, second = rates.values()
+    ratios = [one / other for one, other in zip(first, second, strict=True)]
+    print(
+        f"Ratio of the medians: {statistics.median(first) / statistics.median(second):.2f}"
+        f" ({min(ratios):.2f} to {max(ratios):.2f} in {rounds} rounds)"
+    )
+
+
+def _cpu_s(home: Path) -> float:
+    used = processes.cpu_by_role(home)
+    return time.process_time() + used["postgres"] + used["gateway"]
+
+
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--expiry-only", action="store_true", help="skip the idle passes")
+    parser.add_argument("--rounds", type=int, default=7)
+    options = parser.parse_args()
+    if options.rounds < 1:
+        parser.error("--rounds must be at least 1")
     with own_store() as store, psycopg.connect(store.database_url, autocommit=True) as database:
         os.environ["DJANGO_SETTINGS_MODULE"] = "objstore_site.settings"
         config.install(
@@ -59,23 +101,28 @@ def main() -> None:
             database.execute(FILL, (first, last, "bench"))
             database.execute("VACUUM ANALYZE version")
 
-        set_rules({"": 1})
-        for _ in range(3):
+        keys: list[dict[str, str]] = []
+
+        def refill() -> None:
             fill(1, EXPIRED)
-            keys = [{"Key": key} for (key,) in database.execute("SELECT key FROM version")]
-            began = time.monotonic()
+            keys[:] = [{"Key": key} for (key,) in database.execute("SELECT key FROM version")]
+
+        def delete_objects() -> None:
             for first in range(0, EXPIRED, 1000):
                 s3.delete_objects(
                     Bucket="bench", Delete={"Objects": keys[first : first + 1000], "Quiet": True}
                 )
-            deleting_s = time.monotonic() - began
-            fill(1, EXPIRED)
-            expiring_s, expired = one_pass()
+
+        def expire() -> None:
+            _, expired = one_pass()
             assert expired == EXPIRED
-            print(
-                f"Expiry: {EXPIRED / expiring_s:,.0f}/s, {deleting_s / expiring_s:.2f} x"
-                " DeleteObjects"
-            )
+
+        set_rules({"": 1})
+        wait_until_idle(store.home)
+        ways = {"Expiry": expire, "DeleteObjects": delete_objects}
+        compare(store.home, ways, refill, options.rounds)
+        if options.expiry_only:
+            return
         set_rules({"": 365, "logs/": 30})
         for first, last in ((1, 100_000), (100_001, 1_000_000)):
             fill(first, last)

@@ -67,7 +67,7 @@ def _expire_batch(bucket: BucketView, action: Action, candidates: Sequence[Due])
         kind, targets = "move", move_bodies(bucket, action.target, due)
     else:
         kind = _COMMIT_KINDS.get(action.kind, "delete_version")
-        targets = [_target(kind, one) for one in due]
+        targets = [_target(bucket, kind, one) for one in due]
     row: dict[str, Any] = {"kind": kind, "decision": 0}
     if context := request_context.current_fields():
         row["context"] = context
@@ -83,9 +83,9 @@ def _expire_batch(bucket: BucketView, action: Action, candidates: Sequence[Due])
     return [one for one, outcome in zip(due, outcomes, strict=True) if outcome == ("done",)]
 
 
-def _target(kind: str, due: Due) -> dict[str, Any]:
+def _target(bucket: BucketView, kind: str, due: Due) -> dict[str, Any]:
     if kind == "delete":
-        return {"id": new_id()}  # of the delete marker, in a versioned bucket
+        return {"id": new_id()} if bucket.versioning else {}  # of the delete marker
     if kind == "abort":
         return {"upload_id": due.id}
     return {"version_id": None if due.is_null else due.id}

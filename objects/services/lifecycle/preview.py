@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from uuid import UUID
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.values import BucketView
@@ -66,7 +65,7 @@ def preview(
         bucket.configuration.check(lifecycle)
     result = Preview(at or statements.one("SELECT clock_timestamp()"))
     deadline = clock.monotonic() + TIME_LIMIT_S
-    seen: set[UUID] = set()
+    seen: set[str] = set()
     for action in plan(lifecycle, retention, result.at, bucket.storage_classes):
         line = ActionPreview(action.rule.id, action.kind, action.target)
         result.actions.append(line)

@@ -13,6 +13,7 @@ from datetime import UTC, timedelta
 from typing import Any, NamedTuple
 from uuid import UUID
 
+import orjson
 from django.db import transaction
 
 from objects.engine.paging import bounds
@@ -21,7 +22,9 @@ from objects.services.lifecycle.actions import Action
 from objstore_django import statements
 
 # Rows examined per page, whether due or not.
-PAGE_ROWS = 2000
+PAGE_ROWS = 2048
+# Days that one page may span.
+PAGE_DAYS = 128
 # Where a scan continues, as JSON values.
 Position = list[Any]
 
@@ -46,31 +49,48 @@ _IS_DUE = f"""(
 )"""
 _OF_STATE = f"FROM version v WHERE bucket_id = %(bucket)s AND {STATE} = %(state)s AND {BY_AGE}"
 # Two probes, because a row comparison would scan the rest of the present day.
-_NEXT_DAY = f"""
-    (SELECT storage_class, {DAY}::text {_OF_STATE} AND storage_class = %(storage_class)s
-        AND {DAY} > %(day)s::date AND {DAY} <= %(last_day)s ORDER BY {DAY} LIMIT 1)
-    UNION ALL
-    (SELECT storage_class, '-infinity' {_OF_STATE} AND storage_class > %(storage_class)s
-      ORDER BY storage_class LIMIT 1)
-    LIMIT 1
+_NEXT_DAYS = f"""
+    WITH RECURSIVE days (class, day) AS (
+        SELECT %(storage_class)s::text, %(day)s::date
+        UNION ALL
+        SELECT next.* FROM days, LATERAL (
+            (SELECT storage_class, {DAY} {_OF_STATE} AND storage_class = days.class
+                AND (NOT %(moves)s OR days.class = ANY (%(sources)s::text[]))
+                AND {DAY} > days.day AND {DAY} <= %(last_day)s ORDER BY {DAY} LIMIT 1)
+            UNION ALL
+            (SELECT storage_class, '-infinity' {_OF_STATE} AND storage_class > days.class
+              ORDER BY storage_class LIMIT 1)
+            LIMIT 1) next)
+    SELECT class, day::text FROM days OFFSET 1 LIMIT %(days)s
 """
+# `starts` has a position in each day. `place` says which of them a row follows, counting from 1.
 _PAGE = f"""
-    SELECT id, key, size, is_null, rank, {_IS_DUE} {_OF_STATE}
-       AND storage_class = %(storage_class)s AND {DAY} = %(day)s::date
-       AND key >= %(key)s AND (key > %(key)s OR rank > %(rank)s)
-       AND (%(upper)s::text IS NULL OR key < %(upper)s)
-     ORDER BY key, rank LIMIT %(rows)s
+    SELECT place, found.* FROM json_array_elements(%(starts)s) WITH ORDINALITY AS s (start, place),
+    LATERAL (SELECT start ->> 0 AS class, (start ->> 1)::date AS day, start ->> 2 AS after_key,
+                    (start ->> 3)::bigint AS after_rank OFFSET 0) d,
+    LATERAL (
+        SELECT id, key, size, is_null, rank, {_IS_DUE} AS is_due {_OF_STATE}
+           AND storage_class = d.class AND {DAY} = d.day
+           AND key >= after_key AND (key > after_key OR rank > after_rank)
+           AND (%(upper)s::text IS NULL OR key < %(upper)s)
+         ORDER BY key, rank LIMIT %(rows)s) found
+    ORDER BY place LIMIT %(rows)s
 """
-_STILL_DUE = f"SELECT id FROM version v WHERE id = ANY (%(ids)s::uuid[]) AND {_IS_DUE} IS TRUE"
+# The last row of a page, or nulls unless it is full.
+_END = "(array_agg(place))[%(rows)s], (array_agg(key))[%(rows)s], (array_agg(rank))[%(rows)s]"
+_STILL_DUE = f"""
+    SELECT id::text FROM version v WHERE id = ANY (%(ids)s::uuid[]) AND {_IS_DUE} IS TRUE
+"""
 _UPLOADS = """
-    SELECT id, key, (SELECT coalesce(sum(size), 0)::bigint FROM part WHERE upload_id = u.id), false
+    SELECT id::text, key,
+           (SELECT coalesce(sum(size), 0)::bigint FROM part WHERE upload_id = u.id), false
       FROM upload u
      WHERE bucket_id = %(bucket)s AND state = 'open' AND initiated < %(cutoff)s
        AND starts_with(key, %(prefix)s) AND id > %(after)s::uuid
        -- A large replica or import may take days. Its age counts from its latest piece.
        AND NOT (headers ? 'x-objstore-staged' AND EXISTS (
            SELECT FROM part WHERE upload_id = u.id AND last_modified >= %(cutoff)s))
-     ORDER BY id LIMIT %(rows)s
+     ORDER BY u.id LIMIT %(rows)s
 """
 PREFER_INDEXES = "SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off"
 _FIRST_RANK = -(2**63)
@@ -79,7 +99,7 @@ _FIRST_RANK = -(2**63)
 class Due(NamedTuple):
     """A version, or an upload with the size of its parts."""
 
-    id: UUID
+    id: str
     key: str
     size: int
     is_null: bool
@@ -93,34 +113,57 @@ def pages(
     if action.kind == "abort_upload":
         [after] = position or [str(UUID(int=0))]
         while rows := statements.rows(_UPLOADS, **values, after=after):
-            after = str(rows[-1][0])
+            after = rows[-1][0]
             yield [Due(*row) for row in rows], [after]
         return
+    listing = "json_agg(json_build_array(id, key, size, is_null)) FILTER (WHERE is_due)::text"
+    for due, reached in _scan(listing, values, position):
+        yield list(map(Due._make, orjson.loads(due or "[]"))), reached
+
+
+def counts(bucket_id: UUID, action: Action) -> Iterator[int]:
+    """The lengths of `pages`, without fetching their rows."""
+    if action.kind == "abort_upload":
+        return (len(due) for due, _ in pages(bucket_id, action))
+    counting = "count(*) FILTER (WHERE is_due)"
+    return (count for count, _ in _scan(counting, _values(bucket_id, action), None))
+
+
+def _scan(
+    aggregate: str, values: dict[str, Any], position: Position | None
+) -> Iterator[tuple[Any, Position]]:
+    """The value of an SQL aggregate over each page of versions, and the position after it."""
     # The key is None once a day is finished.
-    storage_class, day, key, rank = position or ["", "infinity", None, 0]
+    position = position or ["", "infinity", None, 0]
+    starts = [] if position[2] is None else [position]
     while True:
         with transaction.atomic():
             statements.changed(PREFER_INDEXES)
-            if key is None:
-                rows = statements.rows(_NEXT_DAY, **values, day=day, storage_class=storage_class)
-                if not rows:
+            if not starts:
+                days = statements.rows(
+                    _NEXT_DAYS, **values, storage_class=position[0], day=position[1]
+                )
+                if not days:
                     return
-                (storage_class, day), key, rank = rows[0], values["prefix"], _FIRST_RANK
-                if action.target and storage_class not in action.sources:
-                    day, key = "infinity", None
-                    continue
-            rows = statements.rows(
-                _PAGE, **values, day=day, key=key, rank=rank, storage_class=storage_class
+                starts = [[*day, values["prefix"], _FIRST_RANK] for day in days]
+            [(result, place, key, rank)] = statements.rows(
+                f"SELECT {aggregate}, {_END} FROM ({_PAGE}) page",
+                **values,
+                starts=orjson.dumps(starts).decode(),
             )
-        key, rank = (rows[-1][1], rows[-1][4]) if len(rows) == PAGE_ROWS else (None, 0)
-        yield [Due(*row[:4]) for row in rows if row[5]], [storage_class, day, key, rank]
+        if place is None:
+            position, starts = [*starts[-1][:2], None, 0], []
+        else:
+            position = [*starts[place - 1][:2], key, rank]
+            starts = [position, *starts[place:]]
+        yield result, position
 
 
 def still_due(bucket_id: UUID, action: Action, candidates: Sequence[Due]) -> list[Due]:
     """Those that the action applies to now. The caller holds their keys' locks."""
     if action.kind == "abort_upload":
         return list(candidates)  # nothing that the rule looks at can change
-    ids = [one.id for one in candidates]
+    ids = "{" + ",".join(one.id for one in candidates) + "}"  # much faster than adapting a list
     due = {row[0] for row in statements.rows(_STILL_DUE, **_values(bucket_id, action), ids=ids)}
     return [one for one in candidates if one.id in due]
 
@@ -144,4 +187,5 @@ def _values(bucket_id: UUID, action: Action) -> dict[str, Any]:
         "moves": action.target is not None,
         "sources": list(action.sources),
         "rows": PAGE_ROWS,
+        "days": PAGE_DAYS,
     }

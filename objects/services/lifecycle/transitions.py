@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Any
+from uuid import UUID
 
 from buckets.values import BucketView
 from objects.models import Version
@@ -18,7 +19,7 @@ def move_bodies(bucket: BucketView, target: str, due: Sequence[Due]) -> list[dic
     policy = None if bucket.storage_class(target).is_remote else bucket.policy_for(target)
     bodies = []
     for one in due:
-        row = rows[one.id]
+        row = rows[UUID(one.id)]
         state = Tiering(**row.tiering or {})
         before = Placement(row.storage_class, row.storage_policy, state)
         if state.next_level is not None:

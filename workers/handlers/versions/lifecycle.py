@@ -19,7 +19,7 @@ from jobs.step import NotYet, Step
 from objects.maintenance import indexes
 from objects.services.lifecycle.actions import Action, plan
 from objects.services.lifecycle.expiry import expire
-from objects.services.lifecycle.selection import Position, pages
+from objects.services.lifecycle.selection import Position, counts, pages
 from objstore_django import statements
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -82,8 +82,8 @@ def _estimate(now: datetime) -> int | None:
     deadline, total = clock.monotonic() + _ESTIMATE_S, 0
     for row in _buckets():
         for action in _actions(BucketView.of(row), now):
-            for due, _ in pages(row.id, action):
-                total += len(due)
+            for count in counts(row.id, action):
+                total += count
                 if clock.monotonic() > deadline:
                     return None
     return total

@@ -5,8 +5,10 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from django.db import transaction
 from django.db.models import F
 
+from benchmarks.lifecycle import FILL
 from buckets import control
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
 from core import clock
@@ -17,6 +19,7 @@ from objects.services.lifecycle import selection
 from objects.services.lifecycle.actions import plan
 from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.preview import preview
+from objstore_django import statements
 from tests.support.commands import run_json
 from tests.support.house import House
 from workers.handlers.versions.lifecycle import lifecycle
@@ -195,3 +198,36 @@ def test_the_command_looks_ahead_with_the_saved_rules(bucket):
     shown = [run_json("lifecycle", "preview", bucket.name, "--in-days", days) for days in "14"]
 
     assert [one["bytes"] for one in shown] == [0, 7]
+
+
+@pytest.mark.parametrize(("rows", "days"), [(7, 128), (50, 3), (10, 1)])
+def test_pages_span_days_and_resume_anywhere(bucket, monkeypatch, rows, days):
+    monkeypatch.setattr(selection, "PAGE_ROWS", rows)
+    monkeypatch.setattr(selection, "PAGE_DAYS", days)
+    statements.changed(FILL, 1, 360, bucket.name)
+    bucket.versions.filter(key__endswith="4").update(storage_class="GLACIER")
+    action = plan(rules(expiration_days=1, prefix="logs/"), None, clock.now(), {})[0]
+
+    keys = [one.key for due, _ in selection.pages(bucket.id, action) for one in due]
+    resumed, position = [], None
+    while page := next(selection.pages(bucket.id, action, position), None):
+        resumed += [one.key for one in page[0]]
+        position = page[1]
+
+    assert sorted(keys) == [one.key for one in bucket.versions.filter(key__startswith="logs/")]
+    assert resumed == keys
+    assert sum(selection.counts(bucket.id, action)) == 180
+
+
+def test_a_page_reads_only_its_own_versions(bucket, monkeypatch):
+    monkeypatch.setattr(selection, "PAGE_ROWS", 100)
+    statements.changed(FILL, 1, 3000, bucket.name)
+    statements.changed("ANALYZE version")
+    action = plan(rules(expiration_days=1), None, clock.now(), {})[0]
+    read = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = %s"
+
+    with transaction.atomic():
+        before = statements.one(read, "version")
+        due, _ = next(selection.pages(bucket.id, action))
+        assert len(due) == 100
+        assert statements.one(read, "version") - before < 400
