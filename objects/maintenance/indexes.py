@@ -1,4 +1,4 @@
-"""Secondary indexes of `version`, built without blocking writes. Add new ones to `INDEXES`.
+"""Secondary indexes of large tables, built without blocking writes. Add new ones to `INDEXES`.
 
 A migration runs in a transaction, where building an index would block writes to a large table for
 minutes. So `migrate` builds these only while the table is small, and otherwise queues the `indexes`
@@ -32,6 +32,7 @@ RESTORING = "(tiering ? 'restore_days' OR tiering ? 'restored_until')"
 # Current objects that have an `X-Delete-At`.
 EXPIRING = "is_latest AND headers ? 'x-delete-at'"
 
+# A name begins with that of its table.
 INDEXES = {
     "version_expiring": f"((headers ->> 'x-delete-at'), id) WHERE {EXPIRING}",
     "version_moving": f"(bucket_id, key, rank) WHERE {MOVING}",
@@ -43,6 +44,11 @@ INDEXES = {
     "version_search_size": f"(bucket_id, size) WHERE {SEARCHABLE}",
     "version_search_date": f"(bucket_id, last_modified) WHERE {SEARCHABLE}",
     "version_search_type": f"(bucket_id, {MEDIA_TYPE}) WHERE {SEARCHABLE}",
+    # No data-path statement has a condition on `changed`.
+    "segment_changed": "(changed)",
+    # Segments of a replicated policy stay sealed, and so stay in `segment_unsettled`.
+    "segment_to_encode": "(sealed_at) WHERE state = 'sealed' AND layout = 'replicated'"
+    " AND storage_policy LIKE 'ec-%'",
 }
 SMALL_TABLE_BYTES = 16 << 20
 
@@ -60,11 +66,11 @@ def missing() -> list[str]:
 def ensure() -> None:
     """In the migration's transaction: build what is missing, or queue the job that does."""
     for name in missing():
-        if statements.one("SELECT pg_relation_size('version')") > SMALL_TABLE_BYTES:
+        if statements.one("SELECT pg_relation_size(%s)", _table(name)) > SMALL_TABLE_BYTES:
             enqueue(INDEXES_JOB)
         else:
             statements.changed(f"DROP INDEX IF EXISTS {name}")
-            statements.changed(f"CREATE INDEX {name} ON version {INDEXES[name]}")
+            statements.changed(f"CREATE INDEX {_definition(name)}".replace("%", "%%"))
 
 
 def build_concurrently(name: str) -> bool:
@@ -74,5 +80,13 @@ def build_concurrently(name: str) -> bool:
         [(is_alone,)] = connection.execute("SELECT pg_try_advisory_lock(hashtext('indexes'))")
         if is_alone and name in missing():
             connection.execute(f"DROP INDEX CONCURRENTLY IF EXISTS {name}")
-            connection.execute(f"CREATE INDEX CONCURRENTLY {name} ON version {INDEXES[name]}")
+            connection.execute(f"CREATE INDEX CONCURRENTLY {_definition(name)}")
         return bool(is_alone)
+
+
+def _table(name: str) -> str:
+    return name.partition("_")[0]
+
+
+def _definition(name: str) -> str:
+    return f"{name} ON {_table(name)} {INDEXES[name]}"

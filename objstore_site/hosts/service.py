@@ -27,7 +27,7 @@ _STATES = {True: "up", False: "down", None: "unknown"}
 def status(options: Options) -> Answer:
     """`objstore cluster status`."""
     try:
-        found = storage_status.status()
+        found = storage_status.status(scan=options["scan"])
     except OperationalError as error:
         if Site.of(config()) is None:
             raise

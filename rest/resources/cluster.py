@@ -93,12 +93,18 @@ class RemovalQuery(Shape):
     force = serializers.BooleanField(default=False, help_text="Also if fenced or its node is down.")
 
 
+class ClusterStatusQuery(Shape):
+    scan = serializers.BooleanField(
+        default=False, help_text="Scan all segments instead of using the last survey."
+    )
+
+
 @route("cluster/status")
 class ClusterStatusView(ApiView):
-    @extend_schema(responses=OpenApiTypes.OBJECT)
+    @extend_schema(parameters=[ClusterStatusQuery], responses=OpenApiTypes.OBJECT)
     def get(self, request: Request) -> Response:
         """Fault tolerance, capacity and health, as in `objstore cluster status --json`."""
-        found = status()
+        found = status(scan=self.query(ClusterStatusQuery)["scan"])
         found["service"] = availability.current(found["stored"]).to_dict()
         found["backups"] = asdict(backup_status.current())
         return Response(found)

@@ -1,7 +1,7 @@
 """How many drives, nodes and zones stored data and the journal can still lose."""
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from django.db.models import Q
@@ -98,7 +98,12 @@ def of_store(topology: Topology | None = None) -> dict[str, Any]:
     Only shards make it negative: objects stay readable without the journal.
     """
     topology = topology or Topology()
-    data, journal = summary(topology=topology), of_journal(topology)
+    return with_journal(summary(topology=topology), topology)
+
+
+def with_journal(data: dict[str, Any], topology: Topology | None = None) -> dict[str, Any]:
+    """`of_store`, given the `summary` of all data."""
+    journal = of_journal(topology)
     tolerance = {
         name: None if spare is None else min(spare, max(0, journal[name] or 0))
         for name, spare in data["tolerance"].items()
@@ -130,6 +135,19 @@ def summary(
     for nodes, needed, width, count, size in rows:
         level = (*topology.tolerance(nodes, needed), len(nodes) < width)
         totals.setdefault(level, Counter()).update(segments=count, size_bytes=size)
+    return _summary_of(totals)
+
+
+def merged(levels: Iterable[dict[str, Any]]) -> dict[str, Any]:
+    """One summary from the levels of several."""
+    totals: dict[tuple[int, ...], Counter[str]] = {}
+    for one in levels:
+        total = totals.setdefault(tuple(one[name] for name in (*DOMAINS, "degraded")), Counter())
+        total.update(segments=one["segments"], size_bytes=one["size_bytes"])
+    return _summary_of(totals)
+
+
+def _summary_of(totals: dict[tuple[int, ...], Counter[str]]) -> dict[str, Any]:
     levels = [
         dict(zip((*DOMAINS, "degraded"), level, strict=True), **totals[level])
         for level in sorted(totals)

@@ -7,6 +7,7 @@ written next would survive (`tolerance`), uploads that are not committed.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Any
 
 from objstore_django import statements
 from storage_nodes.models import Drive, Node
@@ -32,13 +33,15 @@ _COUNT = """
               FROM segment s
               LEFT JOIN (SELECT b.segment_id, count(*) AS shards
                            FROM segment_shard b
-                           JOIN segment at ON at.id = b.segment_id AND at.epoch = b.epoch
+                           JOIN LATERAL (SELECT * FROM segment WHERE id = b.segment_id OFFSET 0) at
+                             ON at.epoch = b.epoch
                           WHERE b.state <> 'moving'
                             AND at.drives[b.index + 1] <> ALL (%(away)s::integer[])
                           GROUP BY b.segment_id) noticed ON noticed.segment_id = s.id
              WHERE (s.state IN ('sealed', 'stored') OR s.state = 'open'
                     AND EXISTS (SELECT FROM extent WHERE segment_id = s.id))
                AND (%(on)s::integer IS NULL OR s.drives @> ARRAY[%(on)s::integer])
+               AND {condition}
             OFFSET 0) one
 """
 
@@ -52,10 +55,19 @@ class Redundancy:
     unreadable: int
     spare_drives: int | None  # whichever so many are lost, all can be read; None: nothing is stored
 
+    def __add__(self, other: Redundancy) -> Redundancy:
+        spares = (one.spare_drives for one in (self, other) if one.spare_drives is not None)
+        return Redundancy(
+            degraded=self.degraded + other.degraded,
+            out_of_reach=self.out_of_reach + other.out_of_reach,
+            unreadable=self.unreadable + other.unreadable,
+            spare_drives=min(spares, default=None),
+        )
 
-def redundancy() -> Redundancy:
-    """Of everything stored, as drives and nodes are now."""
-    return _count()
+
+def redundancy(condition: str = "true", **params: Any) -> Redundancy:
+    """Of the segments that meet an SQL condition, as drives and nodes are now."""
+    return _count(None, condition, **params)
 
 
 def needing(drive: int) -> int:
@@ -67,7 +79,7 @@ def needing(drive: int) -> int:
     return _count(without=drive).unreadable
 
 
-def _count(without: int | None = None) -> Redundancy:
+def _count(without: int | None, condition: str = "true", **params: Any) -> Redundancy:
     """With `without`, only segments on that drive, as if it were lost."""
     lost = Drive.objects.filter(state__in=LOST).values_list("pk", flat=True)
     down = Drive.objects.filter(node__state=Node.State.DOWN).exclude(state__in=LOST)
@@ -75,7 +87,7 @@ def _count(without: int | None = None) -> Redundancy:
     # 0 stands for a shard without a drive.
     away = [without or 0, 0, *lost, *silent]
     [(degraded, out_of_reach, unreadable, spare)] = statements.rows(
-        _COUNT, away=away, silent=silent, on=without
+        _COUNT.format(condition=condition), away=away, silent=silent, on=without, **params
     )
     return Redundancy(
         degraded=degraded,

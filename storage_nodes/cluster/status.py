@@ -20,7 +20,7 @@ from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.placement import in_group
-from storage_nodes.cluster.redundancy import LOST, redundancy
+from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.cluster.tolerance import Tolerance, tolerance
 from storage_nodes.models import Drive, Node
@@ -30,14 +30,9 @@ from storage_nodes.policy import OFFERED, StoragePolicy, policy
 # When nobody has looked at the nodes for so long, the states below are history.
 _STALE_AFTER_S = 15.0
 
-_SEGMENTS = """
-    SELECT state, count(*), coalesce(sum(size), 0)::bigint FROM segment
-     GROUP BY state ORDER BY state
-"""
 
-
-def status() -> dict[str, Any]:
-    """Everything about the cluster at this moment; its keys are an interface."""
+def status(*, scan: bool = False) -> dict[str, Any]:
+    """Everything about the cluster; its keys are an interface. `scan`: see `survey.current`."""
     views = _views()
     segment_size = config().coding.segment_size
     usable = [view for view in views if view.can_take(segment_size)]
@@ -47,7 +42,7 @@ def status() -> dict[str, Any]:
     nodes = list(current_nodes().select_related("zone").order_by("name"))
     listed = Drive.objects.filter(node__in=nodes).select_related("node__zone")
     drives = list(listed.order_by("node__name", "path"))
-    measured = survey.measure()
+    measured = survey.current(scan=scan)
     promise = _promise(judged[0], standbys.confirmed)
     promise = _limited_by_open_packs(promise, tolerance(usable, default.staged()))
     return {
@@ -63,7 +58,6 @@ def status() -> dict[str, Any]:
         "feed": _feed(),
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),
-        "segments": _segments(),
         **measured,
         "observed": _observed(),
         "groups": _groups(views, default),
@@ -180,15 +174,6 @@ def _node(node: Node) -> dict[str, Any]:
         "address": node.address,
         "last_seen": node.last_seen,
     }
-
-
-def _segments() -> dict[str, Any]:
-    with connection.cursor() as cursor:
-        cursor.execute(_SEGMENTS)
-        states = {
-            state: {"count": count, "bytes": size} for state, count, size in cursor.fetchall()
-        }
-    return {"states": states, **asdict(redundancy())}
 
 
 def _feed() -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """The status of the cluster as a page for people. Pure: from `cluster.status()` to text."""
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import Any
 
 from core.wording import counted
@@ -123,6 +124,9 @@ def _contents(found: dict[str, Any]) -> list[str]:
         "Scrub: {verified} of {segments} segments verified, {overdue} overdue,"
         " {inconsistent} inconsistent.".format(**found["scrub"]),
     ]
+    if found["surveyed_at"]:
+        at = datetime.fromisoformat(found["surveyed_at"]).astimezone(UTC)
+        lines.append(f"These totals are from the survey at {at:%H:%M} UTC; --scan counts them now.")
     if not found["observed"]["fresh"]:
         lines.append("Node states below may be outdated. Check that the dispatcher is running.")
     return lines

@@ -1,20 +1,70 @@
 """The figures that take a scan of all segments, fresh or from the last `survey` job."""
 
 import json
+from dataclasses import asdict
 from typing import Any
 
 from jobs import control
 from jobs.catalogue import SURVEY
-from storage_nodes.cluster import exposure, space
+from objstore_django import statements
+from storage_nodes.cluster import baseline, exposure, space
+from storage_nodes.cluster.redundancy import redundancy
 from storage_nodes.maintenance import checks
+
+# Up to this many segments a scan is cheap, so status does not use the survey.
+SMALL_STORE_SEGMENTS = 2000
+
+_SEGMENTS = """
+    SELECT state, count(*), coalesce(sum(size), 0)::bigint FROM segment
+     GROUP BY state ORDER BY state
+"""
 
 
 def measure() -> dict[str, Any]:
     """Redundancy of stored data, space and scrub coverage."""
-    return {"stored": exposure.of_store(), "space": space.usage(), "scrub": checks.coverage()}
+    states = _states()
+    is_large = sum(one["count"] for one in states.values()) > SMALL_STORE_SEGMENTS
+    settled = baseline.measure() if is_large else None
+    return {
+        "stored": settled.current()[0] if settled else exposure.of_store(),
+        "space": space.usage(),
+        "scrub": checks.coverage(),
+        "states": states,
+        "baseline": asdict(settled) if settled else None,
+    }
 
 
 def latest() -> dict[str, Any] | None:
     """The same without the scan, a few minutes old; None before the first survey."""
     saved = control.last_cursor(SURVEY)
     return json.loads(saved) if saved else None
+
+
+def current(*, scan: bool = False) -> dict[str, Any]:
+    """The figures for status. It scans if asked to, or if the last survey has no valid baseline.
+
+    Otherwise redundancy is brought up to date, and the other totals are as of `surveyed_at`.
+    """
+    saved = None if scan else latest()
+    settled = baseline.Baseline(**saved["baseline"]) if saved and saved.get("baseline") else None
+    if saved and settled and settled.is_valid():
+        stored, counts = settled.current()
+        return {
+            "segments": {"states": saved["states"], **asdict(counts)},
+            "stored": stored,
+            "space": saved["space"],
+            "scrub": saved["scrub"],
+            "surveyed_at": settled.at,
+        }
+    return {
+        "segments": {"states": _states(), **asdict(redundancy())},
+        "stored": exposure.of_store(),
+        "space": space.usage(),
+        "scrub": checks.coverage(),
+        "surveyed_at": None,
+    }
+
+
+def _states() -> dict[str, dict[str, int]]:
+    rows = statements.rows(_SEGMENTS)
+    return {state: {"count": count, "bytes": size} for state, count, size in rows}

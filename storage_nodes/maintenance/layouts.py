@@ -315,8 +315,8 @@ _TO_ENCODE = """
 """
 _TO_REPAIR = """
     SELECT s.id, min(d.noticed) AS since
-      FROM segment_shard d JOIN segment s ON s.id = d.segment_id AND s.epoch = d.epoch
-     WHERE s.state IN ('sealed', 'stored') GROUP BY s.id
+      FROM segment_shard d, LATERAL (SELECT * FROM segment WHERE id = d.segment_id OFFSET 0) s
+     WHERE s.epoch = d.epoch AND s.state IN ('sealed', 'stored') GROUP BY s.id
 """
 
 

@@ -39,12 +39,18 @@ $$;
 -- at, NULL at the end. The caller may start over at any time: owing twice joins the job there is, and one
 -- that waits for a drive, as urgent as now, is left to wait (jobs/queries.py, RELEASE).
 CREATE OR REPLACE FUNCTION owe_repairs(after uuid, how_many integer) RETURNS uuid
-LANGUAGE plpgsql AS $$
+LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     lost integer[] := ARRAY(SELECT id FROM drive WHERE state IN ('gone', 'removed'));
     it record;
     seen uuid;
 BEGIN
+    -- A removed drive keeps its row for ever. Once its shards are repaired, there is no need to walk the table.
+    IF after = '00000000-0000-0000-0000-000000000000' AND NOT EXISTS (
+        SELECT FROM segment WHERE drives && lost AND (state IN ('sealed', 'stored')) IS TRUE
+    ) THEN
+        RETURN NULL;
+    END IF;
     SELECT page.id INTO seen
       FROM (SELECT s.id FROM segment s WHERE s.id > after ORDER BY s.id LIMIT how_many) page
      ORDER BY page.id DESC LIMIT 1;

@@ -23,7 +23,12 @@ class Command(NounCommand):
     _verdict = ""
 
     def verbs(self) -> None:
-        self.verb("status", self.status, "Show fault tolerance, capacity, zones, nodes and drives.")
+        status = self.verb(
+            "status", self.status, "Show fault tolerance, capacity, zones, nodes and drives."
+        )
+        status.add_argument(
+            "--scan", action="store_true", help="scan all segments instead of using the last survey"
+        )
         register = self.verb(
             "register", self.register, "Register a node on this host and format its new drives."
         )
@@ -57,7 +62,7 @@ class Command(NounCommand):
             raise CommandError(self._verdict, returncode=verify_command.NOT_WHOLE)
 
     def status(self, options: Options) -> Answer:
-        found = cluster.status()
+        found = cluster.status(scan=options["scan"])
         return found if options["json"] else cluster_text.status_page(found)
 
     def register(self, options: Options) -> Answer:
