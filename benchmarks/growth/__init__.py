@@ -1,0 +1,1 @@
+"""How the cost of routine work changes with the number of versions."""
