@@ -33,7 +33,7 @@ def _peers(text: str) -> list[Peer]:
 
 def _options() -> argparse.Namespace:
     parser = s3.argument_parser(__doc__)
-    parser.set_defaults(seconds=1.5)
+    parser.set_defaults(seconds=1.5, runs=5)
     parser.add_argument(
         "--peers", type=_peers, default=",".join(PEERS), help="any of %(default)s, or none"
     )
@@ -62,8 +62,8 @@ def _compare(options: argparse.Namespace) -> int:
         f"{os.cpu_count()} {platform.machine()} cores shared with the client,"
         f" {psutil.virtual_memory().total / 2**30:.0f} GiB of memory,"
         f" Python {platform.python_version()}. {options.conc} connections, {options.payload}"
-        f" payloads, medians of {options.runs} round(s) of {options.seconds:g} s.\n"
-        "In parentheses: objstore's rate divided by that store's."
+        f" payloads, means of {options.runs} round(s) of {options.seconds:g} s.\n"
+        "A ratio is objstore's rate divided by that store's, with the range of the rounds."
     )
     table = compare.table(results, options.conc)
     print(

@@ -26,6 +26,7 @@ from objstore_site.local import programs
 from tests.support.local_store import wait_for
 
 ADDRESS = "10.99.0.1"
+WITH_TLS = "objstore with TLS"
 SETTINGS = {
     "OBJSTORE_NODES_HOST": ADDRESS,
     "OBJSTORE_NODES_DESCRIPTORS": "false",
@@ -82,7 +83,7 @@ def _measure(options: argparse.Namespace) -> int:
         ours = {compare.OURS: cleanup.enter_context(own_store(SETTINGS))}
         if options.tls:
             secured = own_store({**SETTINGS, "OBJSTORE_NODES_TLS": "true"})
-            ours["objstore with TLS"] = cleanup.enter_context(secured)
+            ours[WITH_TLS] = cleanup.enter_context(secured)
         stores = {name: store.access for name, store in ours.items()}
         stores[MINIO.name] = cleanup.enter_context(MINIO.running())
         options.home = ours[compare.OURS].home
@@ -91,11 +92,13 @@ def _measure(options: argparse.Namespace) -> int:
     for name in ours:
         print(f"## {name}", s3.report(results[name]), sep="\n\n", end="\n\n")
     print(
-        f"{os.cpu_count()} cores, {options.conc} connections, medians of {options.runs} round(s) of"
+        f"{os.cpu_count()} cores, {options.conc} connections, means of {options.runs} round(s) of"
         f" {options.seconds:g} s. Idle round trip between servers: {round_trip_ms:.2f} ms.\n"
-        "In parentheses: objstore's rate divided by that column's.\n"
+        "A ratio is the first rate divided by the second, with the range of the rounds.\n"
     )
-    print(compare.table(results, options.conc))
+    print(compare.table({name: results[name] for name in (compare.OURS, MINIO.name)}, options.conc))
+    if options.tls:
+        print("\n" + compare.table({name: results[name] for name in ours}, options.conc, WITH_TLS))
     return int(any(cell.errors for name in ours for cell in results[name]))
 
 
@@ -106,7 +109,7 @@ def _options() -> argparse.Namespace:
         "--delay-ms", type=float, default=0, help="add this to each round trip between servers"
     )
     parser.add_argument("--sizes", default="4k,1m,16m")
-    parser.add_argument("--conc", type=int, default=32)
+    parser.add_argument("--conc", type=int, default=52)
     parser.add_argument("--seconds", type=float, default=2.0)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)

@@ -2,8 +2,8 @@
 whose speed changes by the minute.
 
 Two stores run side by side and are asked in short turns, in changing order. Each turn of one is
-compared with the turn of the other beside it; the median of these ratios is shown, with its
-quartiles. Below 1 the second store does with less.
+compared with the turn of the other beside it; the ratio of the means is shown, with the range of
+the turns. Below 1 the second store does with less.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from pathlib import Path
 
 from benchmarks import processes
 from benchmarks.client import Access, Connection, Signer, once
+from benchmarks.figures import ratio
 from benchmarks.s3 import Bodies, parse_size, table_row
 
 KEYS = 2000  # fewer of larger bodies
@@ -106,8 +107,8 @@ async def compare(
     stores = [Asked(home, size) for home in homes]
     for store in stores:
         await store.prepare()
-    print(table_row(["", "first", "second", "ratio", "quartiles"]))
-    print(table_row(["---"] * 5))
+    print(table_row(["", "first", "second", "ratio"]))
+    print(table_row(["---"] * 4))
     for method in methods:
         pairs: list[tuple[Turn, Turn]] = []
         for number in range(turns):
@@ -116,11 +117,9 @@ async def compare(
                 taken[store] = await store.turn(method, seconds)
             pairs.append((taken[stores[0]], taken[stores[1]]))
         for name in ("per_second", "store_cpu", "gateway_cpu", "client_cpu"):
-            figures = [(getattr(one, name), getattr(other, name)) for one, other in pairs]
-            ratios = statistics.quantiles([other / one for one, other in figures])
-            medians = [f"{statistics.median(column):,.0f}" for column in zip(*figures, strict=True)]
-            spread = f"{ratios[0]:.2f}-{ratios[2]:.2f}"
-            print(table_row([f"{method} {name}", *medians, f"{ratios[1]:.2f}", spread]))
+            first, second = ([getattr(pair[side], name) for pair in pairs] for side in (0, 1))
+            means = [f"{statistics.mean(column):,.0f}" for column in (first, second)]
+            print(table_row([f"{method} {name}", *means, ratio(second, first)]))
 
 
 def main() -> None:

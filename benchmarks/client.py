@@ -10,16 +10,15 @@ reused.
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import hmac
 import json
-import socket
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
+from benchmarks.streams import Stream, connect
 from core import clock
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
@@ -58,9 +57,10 @@ class Signer:
 
     def __init__(self, access: Access) -> None:
         url = urlsplit(access.endpoint)
-        if url.scheme != "http" or url.hostname is None:
-            raise ValueError(f"only plain http endpoints: {access.endpoint}")
-        self.host, self.port = url.hostname, url.port or 80
+        if url.scheme not in ("http", "https") or url.hostname is None:
+            raise ValueError(f"not an HTTP endpoint: {access.endpoint}")
+        self.uses_tls = url.scheme == "https"
+        self.host, self.port = url.hostname, url.port or (443 if self.uses_tls else 80)
         self._host_header = f"{self.host}:{self.port}"
         self._access = access
         self._keys: dict[str, bytes] = {}
@@ -169,23 +169,15 @@ class Answer:
 class Connection:
     """One keep-alive HTTP/1.1 connection; opened when first used and again after a failure."""
 
-    def __init__(self, host: str, port: int) -> None:
-        self._host, self._port = host, port
-        self._socket: socket.socket | None = None
+    def __init__(self, host: str, port: int, uses_tls: bool = False) -> None:
+        self._host, self._port, self._uses_tls = host, port, uses_tls
+        self._socket: Stream | None = None
         self._buffer = bytearray(1 << 18)
         self._view = memoryview(self._buffer)
 
-    async def _open(self) -> socket.socket:
+    async def _open(self) -> Stream:
         if self._socket is None:
-            opened = socket.socket()
-            opened.setblocking(False)
-            opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            try:
-                await asyncio.get_running_loop().sock_connect(opened, (self._host, self._port))
-            except BaseException:
-                opened.close()
-                raise
-            self._socket = opened
+            self._socket = await connect(self._host, self._port, uses_tls=self._uses_tls)
         return self._socket
 
     def close(self) -> None:
@@ -215,12 +207,11 @@ class Connection:
         expected: Expected | None,
         is_head: bool,
     ) -> Answer:
-        loop = asyncio.get_running_loop()
         opened = await self._open()
         try:
-            await loop.sock_sendall(opened, head)
+            await opened.send(head)
             for part in body:
-                await loop.sock_sendall(opened, part)
+                await opened.send(part)
         except (BrokenPipeError, ConnectionResetError) as gone:
             if not body:
                 raise
@@ -229,7 +220,7 @@ class Connection:
         else:
             refused = None
         try:
-            status, headers, rest = await self._read_head(loop, opened)
+            status, headers, rest = await self._read_head(opened)
         except (Fault, OSError):
             if refused is not None:
                 raise refused from None
@@ -237,16 +228,14 @@ class Connection:
         kept = Kept()
         sink: Expected | Kept = expected if expected is not None and status < 300 else kept
         if not (is_head or status in (204, 304)):
-            await self._read_body(loop, opened, headers, rest, sink)
+            await self._read_body(opened, headers, rest, sink)
         if headers.get("connection", "").lower() == "close" or refused is not None:
             self.close()
         if not is_head:
             sink.finish()
         return Answer(status, headers, b"".join(kept.pieces))
 
-    async def _read_head(
-        self, loop: asyncio.AbstractEventLoop, opened: socket.socket
-    ) -> tuple[int, dict[str, str], memoryview]:
+    async def _read_head(self, opened: Stream) -> tuple[int, dict[str, str], memoryview]:
         got = 0
         while True:
             end = self._buffer.find(b"\r\n\r\n", 0, got)
@@ -259,7 +248,7 @@ class Connection:
                 break
             if got == len(self._buffer):
                 raise Fault("the answer's head is too long")
-            count = await loop.sock_recv_into(opened, self._view[got:])
+            count = await opened.receive(self._view[got:])
             if count == 0:
                 raise Fault("the connection was closed before an answer")
             got += count
@@ -272,14 +261,13 @@ class Connection:
 
     async def _read_body(
         self,
-        loop: asyncio.AbstractEventLoop,
-        opened: socket.socket,
+        opened: Stream,
         headers: dict[str, str],
         first: memoryview,
         sink: Expected | Kept,
     ) -> None:
         if headers.get("transfer-encoding", "").lower() == "chunked":
-            await self._read_chunks(loop, opened, bytes(first), sink)
+            await self._read_chunks(opened, bytes(first), sink)
             return
         left = int(headers.get("content-length", "0"))
         if len(first) > left:
@@ -287,7 +275,7 @@ class Connection:
         sink.take(first)
         left -= len(first)
         while left:
-            count = await loop.sock_recv_into(opened, self._view[: min(left, len(self._buffer))])
+            count = await opened.receive(self._view[: min(left, len(self._buffer))])
             if count == 0:
                 raise Fault(f"closed {left} bytes short")
             sink.take(self._view[:count])
@@ -295,15 +283,14 @@ class Connection:
 
     async def _read_chunks(
         self,
-        loop: asyncio.AbstractEventLoop,
-        opened: socket.socket,
+        opened: Stream,
         first: bytes,
         sink: Expected | Kept,
     ) -> None:
         raw = bytearray(first)
 
         async def more() -> None:
-            count = await loop.sock_recv_into(opened, self._view)
+            count = await opened.receive(self._view)
             if count == 0:
                 raise Fault("closed inside a chunked answer")
             raw.extend(self._view[:count])
@@ -331,7 +318,7 @@ async def once(
     ok: tuple[int, ...] = (200,),
 ) -> Answer:
     """One request on a connection of its own; any other status is a `Fault`."""
-    connection = Connection(signer.host, signer.port)
+    connection = Connection(signer.host, signer.port, signer.uses_tls)
     try:
         head = signer.head(
             method,

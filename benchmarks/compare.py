@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 from benchmarks.client import Access
+from benchmarks.figures import ratio
 from benchmarks.own_store import wait_until_idle
 from benchmarks.s3 import KIB, Bench, Cell, human, parse_size, table_row
 
@@ -30,6 +31,7 @@ async def measure(
     results: dict[str, list[Cell]] = {name: [] for name in stores}
     for bench in benches.values():
         await bench.prepare()
+        await bench.warm_up(options.conc)
     order = list(stores)
     for run in range(options.runs):
         for name in order:
@@ -47,22 +49,28 @@ async def measure(
     return results
 
 
-def table(results: dict[str, list[Cell]], connections: int) -> str:
-    """Markdown: median rates, and for each peer the median of the per-round ratios."""
-    lines = [table_row(["Operation", *results]), table_row(["---", *["---:"] * len(results)])]
-    for op, size in dict.fromkeys((cell.op, cell.size) for cell in results[OURS]):
+def table(results: dict[str, list[Cell]], connections: int, subject: str = OURS) -> str:
+    """Markdown: mean rates, and the subject's rate divided by each of the others."""
+    others = [name for name in results if name != subject]
+    titles = [subject, *(title for name in others for title in (name, "Ratio"))]
+    lines = [table_row(["Operation", *titles]), table_row(["---", *["---:"] * len(titles)])]
+    for op, size in dict.fromkeys((cell.op, cell.size) for cell in results[subject]):
         if op == "DELETE" and size > SMALL_BYTES:
             continue
-        rates = {name: _rates(cells, op, size, connections) for name, cells in results.items()}
-        row = [f"{op} {human(size)}, {'requests/s' if size <= SMALL_BYTES else 'MB/s'}"]
-        for name, values in rates.items():
-            text = f"{statistics.median(values):,.0f}" if values else "errors"
-            if name != OURS and values and len(values) == len(rates[OURS]):
-                ratios = [ours / theirs for ours, theirs in zip(rates[OURS], values, strict=True)]
-                text += f" ({statistics.median(ratios):.2f}x)"
-            row.append(text)
+        ours = _rates(results[subject], op, size, connections)
+        row = [
+            f"{op} {human(size)}, {'requests/s' if size <= SMALL_BYTES else 'MB/s'}",
+            _mean(ours),
+        ]
+        for name in others:
+            theirs = _rates(results[name], op, size, connections)
+            row += [_mean(theirs), ratio(ours, theirs) if 0 < len(ours) == len(theirs) else ""]
         lines.append(table_row(row))
     return "\n".join(lines)
+
+
+def _mean(rates: list[float]) -> str:
+    return f"{statistics.mean(rates):,.0f}" if rates else "errors"
 
 
 def _rates(cells: list[Cell], op: str, size: int, connections: int) -> list[float]:

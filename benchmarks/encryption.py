@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import statistics
 
+from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.s3 import KIB, MIB, Bench, Cell
 from tests.s3.accounts import patient_client
@@ -42,14 +43,11 @@ def main() -> None:
                 for number in range(options.rounds)
             ]
             for index, operation in enumerate(("PUT", "GET")):
-                ratios = [
-                    one[True][index].per_second / one[False][index].per_second for one in rounds
-                ]
-                plain = statistics.median(one[False][index].mb_per_second for one in rounds)
-                print(
-                    f"{operation} {name}: {statistics.median(ratios):.2f} of the plain"
-                    f" {plain:.0f} MB/s ({min(ratios):.2f} to {max(ratios):.2f})"
+                encrypted, plain = (
+                    [one[mode][index].mb_per_second for one in rounds] for mode in (True, False)
                 )
+                share = ratio(encrypted, plain)
+                print(f"{operation} {name}: {share} of {statistics.mean(plain):.0f} MB/s")
 
 
 if __name__ == "__main__":

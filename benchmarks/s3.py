@@ -120,17 +120,23 @@ class Bench:
     async def prepare(self) -> None:
         await once(self._signer, "PUT", f"/{self._bucket}")
 
+    async def warm_up(self, connections: int) -> None:
+        """An uncounted turn, in which a new store loads its code and connects to its drives."""
+        await self.size(-1, MIB, connections)
+
     async def finish(self) -> None:
         await once(self._signer, "DELETE", f"/{self._bucket}", ok=(204, 409))
 
-    async def size(self, run: int, size: int, connections: int) -> list[Cell]:
+    async def size(
+        self, run: int, size: int, connections: int, *, put_only: bool = False
+    ) -> list[Cell]:
         """PUT, GET, HEAD, DELETE of one size."""
         bodies = Bodies(size, signed=self._signed)
         count = limit(size) if connections > 1 else min(limit(size), 3000)
         paths = [f"/{self._bucket}/{run}/{size}/{connections}/{i:06d}" for i in range(count)]
         await self._warm_up(run)
         put = await self._cell("PUT", size, connections, self._puts(paths, bodies))
-        if not put.done:
+        if put_only or not put.done:
             return [put]
         stored = put.done
         again = (stored * math.ceil(count / len(stored)))[:count]
@@ -173,7 +179,7 @@ class Bench:
         left = iter(paths)
 
         async def worker() -> None:
-            connection = Connection(self._signer.host, self._signer.port)
+            connection = Connection(self._signer.host, self._signer.port, self._signer.uses_tls)
             for path in left:
                 await connection.ask(self._signer.head("DELETE", path))
             connection.close()
@@ -188,7 +194,7 @@ class Bench:
         stop = start + self._seconds
 
         async def worker() -> None:
-            connection = Connection(self._signer.host, self._signer.port)
+            connection = Connection(self._signer.host, self._signer.port, self._signer.uses_tls)
             while time.perf_counter() < stop and (number := next(numbers, None)) is not None:
                 ask = asks[number]
                 expected = Expected(ask.pieces) if ask.pieces else None

@@ -31,6 +31,7 @@ import requests
 from benchmarks import processes
 from benchmarks.client import Access
 from benchmarks.home import database_url
+from benchmarks.streams import client_context
 from objstore_site.local.home import Home
 from tests.support import session
 from tests.support.repository import REPOSITORY
@@ -135,7 +136,8 @@ class LocalStore:
 
     def is_ready(self) -> bool:
         """Does `/ready` say so now?"""
-        return _status(f"http://127.0.0.1:{self._ports[0]}/ready") == 200
+        scheme = "https" if self._settings.get("OBJSTORE_TLS_CERT_FILE") else "http"
+        return _status(f"{scheme}://127.0.0.1:{self._ports[0]}/ready") == 200
 
     def wait_until_ready(self) -> None:
         def is_ready() -> bool:
@@ -321,8 +323,9 @@ def _is_free(port: int) -> bool:
 
 
 def _status(url: str) -> int:
+    context = client_context() if url.startswith("https") else None
     try:
-        with urllib.request.urlopen(url, timeout=5) as answer:
+        with urllib.request.urlopen(url, timeout=5, context=context) as answer:
             return int(answer.status)
     except urllib.error.HTTPError as refused:
         return refused.code
