@@ -9,6 +9,7 @@ from uuid import UUID
 
 from buckets.access_levels import FREQUENT, INTELLIGENT_TIERING, MAPPED, Levels, levels_from
 from buckets.configuration.bucket import BucketConfiguration
+from buckets.request_plan import RequestPlan
 from buckets.storage_classes import (
     BUILT_IN,
     REGISTERED,
@@ -54,6 +55,7 @@ class BucketView:
     configuration: BucketConfiguration = field(init=False, compare=False, repr=False)
     # In a namespace, one of the roles in `buckets.directory`. A writable home has none.
     role: str = field(init=False, compare=False)
+    plan: RequestPlan = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         parsed = BucketConfiguration(
@@ -61,6 +63,7 @@ class BucketView:
         )
         object.__setattr__(self, "configuration", parsed)
         object.__setattr__(self, "role", self.documents.get("cell_role", ""))
+        object.__setattr__(self, "plan", RequestPlan.of(self))
 
     def storage_class(self, name: str) -> ClassView:
         """A class that has been removed behaves like STANDARD."""

@@ -56,6 +56,7 @@ class Caller:
         "has_root_user",
         "iam_policy",
         "is_root",
+        "is_unrestricted",
         "key_id",
         "key_policy",
         "names",
@@ -120,6 +121,8 @@ class Caller:
         self.rate_limits = rate_limits
         # A service account, and a session from it, can do only what this allows too.
         self.key_policy = key_policy
+        # The root, with a credential that nothing limits.
+        self.is_unrestricted = self.is_root and enabled and not (suspended or scope or session)
         # For a role's session, `user_id` and `user_name` are those of the role.
         kind = "role" if self.is_role else "user"
         self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else kind + path + user_name)

@@ -25,7 +25,7 @@ from core.errors import (
 )
 from core.names import check_key
 from objects.access import grantee_emails
-from objects.access.evaluator import evaluate
+from objects.access.evaluator import allows_everything, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest
@@ -181,6 +181,8 @@ def check_operation(
     who: Requester, operation: Operation, key: str | None, parameters: Parameters, found: Found
 ) -> None:
     """Raise unless all that the operation needs is allowed now."""
+    if allows_everything(found):
+        return
     request = request_for(found, who, operation, key, parameters)
     if operation is _CREATE_BUCKET:
         found = Found(found.question, found.caller, None, None, {})

@@ -11,6 +11,7 @@ from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, BUCKET_OWN
 from buckets.values import BucketView
 from objects.access.ownership import foreign_owner
 from objects.access.request import AccessRequest
+from objects.metadata.found import Found
 from tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
 from tenants.principal import SYSTEM, Caller
 
@@ -77,6 +78,18 @@ def evaluate(request: AccessRequest) -> Decision:
     if granted.allowed and caller is not None and not is_owner and not identity.allowed:
         return NOT_DELEGATED
     return granted
+
+
+def allows_everything(found: Found) -> bool:
+    """Whether `evaluate` would allow any action on what was found, so that none needs asking."""
+    caller, bucket, version = found.caller, found.bucket, found.version
+    if caller is None or bucket is None or bucket.plan.restricts_root:
+        return False
+    return (
+        caller.is_unrestricted
+        and caller.tenant_id == bucket.tenant_id
+        and (version is None or not version.extra.get("owner_id"))
+    )
 
 
 def _is_operators_setting(request: AccessRequest) -> bool:

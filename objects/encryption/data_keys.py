@@ -58,7 +58,10 @@ def choose(
     store: Store, bucket: BucketView, asked: EncryptionRequest | None
 ) -> EncryptionRequest | None:
     """`with_defaults`, if the bucket accepts the result."""
-    chosen = with_defaults(bucket, asked, always=store.config.encryption.always)
+    always = store.config.encryption.always
+    if asked is None and not always and not bucket.plan.encrypts_by_default:
+        return None
+    chosen = with_defaults(bucket, asked, always=always)
     if chosen is None:
         return None
     default = bucket.configuration.get(BucketEncryption)

@@ -46,7 +46,8 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     made = described(version_id, found, key, draft)
     if found.is_remembered and draft.storage_class != STANDARD:
         await _confirm_drive_group(store, found, made["storage_policy"])
-    await check_room(store, bucket, key, body.length)
+    if bucket.has_quota:
+        await check_room(store, bucket, key, body.length)
     taken, envelope = await take_version(store, bucket, made, body, draft)
     row = Row("put", found, key, made, conditions=draft.conditions.as_json())
     outcome = await commit_taken(store, found, row, taken)
@@ -128,7 +129,8 @@ def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[st
     bucket = found.bucket
     assert bucket is not None
     writer = None if draft.is_for_bucket_owner else writer_of(found)
-    return {
+    planned = bucket.plan.standard_policy if draft.storage_class == STANDARD else None
+    columns: dict[str, Any] = {
         "id": version_id,
         "bucket_id": bucket.id,
         "key": key,
@@ -136,12 +138,16 @@ def described(version_id: UUID, found: Found, key: str, draft: Draft) -> dict[st
         "metadata": draft.metadata,
         "tags": draft.tags,
         "storage_class": draft.storage_class,
-        "storage_policy": policy_of_new(found, draft.storage_class),
-        **tiering_of_new(bucket, draft.storage_class),
+        "storage_policy": planned or policy_of_new(found, draft.storage_class),
         "acl": draft.acl,
         "owner_id": owner_of_new(bucket, writer, draft.acl),
-        **lock_of_new(bucket, draft),
+        "lock_hold": False,
     }
+    if not planned:
+        columns |= tiering_of_new(bucket, draft.storage_class)
+    if draft.lock is not UNLOCKED:
+        columns |= lock_of_new(bucket, draft)
+    return columns
 
 
 def lock_of_new(bucket: BucketView, draft: Draft) -> dict[str, Any]:

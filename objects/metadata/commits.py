@@ -107,21 +107,23 @@ class Row:
         """Tie the row to the configuration that was found; the commit checks that it still
         holds."""
         self.decision = found.decision
-        body = self.body
-        if found.bucket is not None and found.bucket.role and not self._is_local_upkeep():
-            raise directory.unavailable(found.bucket.name)
-        if found.bucket is not None and found.bucket.closed_groups:
-            self._refuse_closed_group(found.bucket)
+        body, bucket = self.body, found.bucket
         if body.get("replication") == PENDING:
             del body["replication"]
-        rules = found.bucket.configuration.get(ReplicationConfiguration) if found.bucket else None
+        if bucket is None or not bucket.plan.has_commit_rules:
+            return
+        if bucket.role and not self._is_local_upkeep():
+            raise directory.unavailable(bucket.name)
+        if bucket.closed_groups:
+            self._refuse_closed_group(bucket)
+        rules = bucket.configuration.get(ReplicationConfiguration)
         if rules is not None and self.kind in _NEW_VERSIONS and not body.get("replication"):
             is_marker = self.kind == "delete" or body.get("is_marker")
             matching = rules.matching(self.key, body.get("tags", {})).values()
             if any(rule.delete_markers or not is_marker for rule in matching):
                 body["replication"] = PENDING
-        if found.bucket is not None and found.bucket.object_lock and not self._has_own_retention:
-            self._retain(found.bucket.configuration.get(DefaultRetention))
+        if bucket.object_lock and not self._has_own_retention:
+            self._retain(bucket.configuration.get(DefaultRetention))
 
     def _is_local_upkeep(self) -> bool:
         """A copy of a bucket accepts what comes from its home, and what no client can see."""
@@ -323,11 +325,11 @@ def _parameters(rows: list[Row], *, admits: bool, waits: bool) -> list[bytes]:
             item["repeated"] = True
         seen.add(key)
         if row.fresh:
-            own = [stored.segment_id for stored in row.fresh if stored.kind != "open"]
-            if own:
-                item["stored"] = own
-            if admits:
-                fresh.update((stored.segment_id, stored) for stored in row.fresh)
+            for stored in row.fresh:
+                if stored.kind != "open":
+                    item.setdefault("stored", []).append(stored.segment_id)
+                if admits:
+                    fresh[stored.segment_id] = stored
         if row.shared:
             shared.update(row.shared.items())
         items.append(item)

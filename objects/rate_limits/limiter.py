@@ -40,7 +40,8 @@ class RateLimiter:
         Pass `caller` only if it is authenticated, and `bucket` only if the request may use it.
         """
         credential = caller.key_id if caller else None
-        self.refuse_if_blocked(credential, bucket.name if bucket else None)
+        if self._blocked:
+            self.refuse_if_blocked(credential, bucket.name if bucket else None)
         # An anonymous request counts apart from the bucket's tenant.
         sender = caller.account_id if caller else bucket.name if bucket else None
         if sender is None:

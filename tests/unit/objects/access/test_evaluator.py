@@ -2,11 +2,13 @@
 
 import json
 from dataclasses import replace
+from itertools import product
+from types import SimpleNamespace
 
 import pytest
 
 from core.errors import MalformedPolicy
-from objects.access.evaluator import evaluate
+from objects.access.evaluator import allows_everything, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
@@ -83,6 +85,22 @@ def decide(who, documents, action="s3:ListBucket", key=None, client=None, legacy
 )
 def test_who_may_list(documents, allowed):
     assert [who for who in CALLERS if decide(who, documents).allowed] == allowed.split()
+
+
+def test_evaluation_is_skipped_only_where_it_would_allow_every_action():
+    session = SimpleNamespace(policy=READ, name=None, claims={}, issued_at=bucket().created)
+    callers = CALLERS | {"narrowed": caller(key_policy=READ), "session": caller(session=session)}
+    changes = [{}, {"suspended": True}, {"documents": {"policy": policy(Effect="Deny")}}]
+    owners = [{}, {"owner_id": str(OTHER)}]
+    skipped = []
+    for who, change, extra in product(callers, changes, owners):
+        view, version = replace(bucket(), **change), SimpleNamespace(extra=extra, acl=None)
+        if allows_everything(SimpleNamespace(caller=callers[who], bucket=view, version=version)):
+            skipped.append((who, change, extra))
+            for action in ACTIONS:
+                asked = AccessRequest(callers[who], action, ClientInfo(), "b", view, "k", version)
+                assert evaluate(asked).allowed
+    assert skipped == [("root", {}, {})]
 
 
 def test_a_bucket_from_before_acls_took_effect_is_not_public():

@@ -1,0 +1,40 @@
+"""Which optional steps the requests to a bucket need, decided once for each of its revisions."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from buckets.configuration.access import BucketPolicy
+from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.replication import ReplicationConfiguration
+from buckets.storage_classes import STANDARD
+
+if TYPE_CHECKING:
+    from buckets.values import BucketView
+
+
+@dataclass(frozen=True, slots=True)
+class RequestPlan:
+    """A step is skipped only if its flag is false, so a flag may be true without need."""
+
+    # A request of the tenant's root may be denied.
+    restricts_root: bool
+    encrypts_by_default: bool
+    # A commit's rows may be refused, marked for replication or given a default retention.
+    has_commit_rules: bool
+    # The storage policy of a new STANDARD object, if that class needs no further step.
+    standard_policy: str | None
+
+    @classmethod
+    def of(cls, bucket: BucketView) -> RequestPlan:
+        """Parses no document."""
+        documents, standard = bucket.documents, bucket.storage_classes.get(STANDARD)
+        is_local = standard is not None and not standard.is_remote
+        return cls(
+            restricts_root=bucket.suspended or BucketPolicy.KIND in documents,
+            encrypts_by_default=BucketEncryption.KIND in documents,
+            has_commit_rules=ReplicationConfiguration.KIND in documents
+            or bool(bucket.role or bucket.closed_groups or bucket.object_lock),
+            standard_policy=bucket.policy_for(STANDARD) if is_local else None,
+        )
