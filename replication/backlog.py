@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 CONSUMER = "replication"
 # The origin of changes that replication makes. They are never passed on, so nothing loops.
 ORIGIN = "replication"
-# `settle_replication` in sql/backlog.sql has the same number.
+# `replication_status` in sql/backlog.sql has the same number.
 FAILED_AFTER = 3
 # More transfers than a link can send in the seconds that a rebuild or a failover loses.
 _MAYBE_SENT = 10_000
@@ -119,7 +119,7 @@ def lock_keys(version_ids: Collection[UUID], bucket_id: UUID, keys: Collection[s
 
 def set_status(version_ids: Collection[UUID]) -> None:
     """Derive the status of versions whose keys are locked from their transfers and selections."""
-    statements.rows("SELECT settle_replication(id) FROM unnest(%s::uuid[]) id", list(version_ids))
+    statements.rows("SELECT settle_replications(%s::uuid[])", list(version_ids))
 
 
 def lock() -> None:

@@ -7,12 +7,14 @@ from dataclasses import dataclass
 
 from buckets.configuration.access import ENFORCED
 from buckets.configuration.acl import BUCKET_OWNER, Acl
+from buckets.configuration.encryption import SSE_KMS
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.values import BucketView
 from core.errors import DeadlineExceeded, NoSuchVersion
+from core.io.streams import SMALL
 from core.ranges import ByteRange
 from objects.engine.reading import Reading, open_stored, open_version
-from objects.metadata.found import Question
+from objects.metadata.found import Question, VersionView
 from objects.models import Version
 from objects.store import Store
 from objects.values import wire
@@ -46,6 +48,16 @@ class Change:
     destination: str
     transfer: Transfer
     version: Version | None
+    # What the authorization of a small transfer has just found, which saves its read a look-up.
+    located: VersionView | None = None
+
+    @property
+    def fits_batch(self) -> bool:
+        """Whether it is small and needs no tier or KMS, which hundreds of reads could overload."""
+        version = self.version
+        if version and (version.tiering or (version.encryption or {}).get("mode") == SSE_KMS):
+            return False
+        return self.transfer.size <= SMALL
 
     @property
     def rule(self) -> ReplicationRule | None:
@@ -119,6 +131,9 @@ class Content:
     async def _open(self) -> Reading:
         store, version = self._change.store, self._change.version
         assert version is not None
+        located, self._change.located = self._change.located, None
+        if located is not None:
+            return await self._open_range(store, located, ByteRange(self._start, self._stop))
         wire_id = wire.NULL if version.is_null else version.id.hex
         found = await store.look(
             Question(None, self._change.bucket.name, version.key, wire_id, True)

@@ -15,6 +15,10 @@ class Refused(Exception):
     """The destination refused this change."""
 
 
+class SendAlone(Exception):
+    """The change's batch failed as a whole, which says nothing about the change itself."""
+
+
 def reason_of(error: Exception) -> str:
     """The error as a report shows it, and as PostgreSQL can store it."""
     text = str(error) or type(error).__name__

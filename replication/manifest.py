@@ -16,7 +16,7 @@ from objects.values.envelope import SSE_C
 
 # Version 1 senders require exactly this, so later versions are listed in a header of their own.
 PROTOCOL = 1
-VERSIONS_HEADER, VERSIONS = "x-objstore-replication-versions", "1, 2"
+VERSIONS_HEADER, VERSIONS = "x-objstore-replication-versions", "1, 2, 3"
 SUBRESOURCE = "objstore-replica"
 DIGEST_HEADER = "x-amz-objstore-manifest-sha256"
 MAX_MANIFEST_BYTES = 2 << 20

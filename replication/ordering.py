@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Sequence
 from itertools import groupby, takewhile
 from operator import attrgetter
@@ -73,7 +74,10 @@ def next_keys(
     `is_new` leaves out the transfers that have failed before.
     """
     statements.changed(PREFER_INDEXES)
-    first = due(link).filter(SIZE_CLASSES[lane], id=RawSQL(_FIRST_DUE, ())).exclude(key__in=busy)
+    first = due(link).filter(SIZE_CLASSES[lane], id=RawSQL(_FIRST_DUE, ()))
+    if busy:  # as one parameter, since hundreds cost Django more than the query costs
+        listed = RawSQL("SELECT jsonb_array_elements_text(%s::jsonb)", (json.dumps(list(busy)),))
+        first = first.exclude(key__in=listed)
     if is_new:
         first = first.filter(last_error="")
     rows = list(first.order_by("id").values_list("key", "retry_at")[:count])

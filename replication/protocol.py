@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Sequence
+from copy import copy
+from dataclasses import replace
+from functools import partial
+
 from core import request_context
-from core.errors import NoSuchBucket
-from core.io.streams import Body
+from core.errors import InvalidArgument, NoSuchBucket
+from core.io.streams import Body, Whole
+from core.names import check_key
 from objects.access import authorization
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
+from objects.access.screening import screen
+from objects.services import admission
 from objects.store import Store
-from replication import inventory, permissions
+from replication import framing, inventory, permissions
 from replication.backlog import ORIGIN
+from replication.batch_format import Item
 from replication.destination_access import Writer
 from replication.manifest import Manifest, Progress
 from replication.permissions import Permission
@@ -32,6 +42,34 @@ async def apply(
         return await receive_piece(store, writer, key, manifest, content)
     await commit(store, writer, key, manifest, content)
     return None
+
+
+async def apply_batch(
+    store: Store, who: Requester, bucket_name: str, items: Sequence[Item]
+) -> list[BaseException | None]:
+    """Apply changes of distinct keys, each as if it had come alone. Returns each one's error."""
+    found = await authorization.find(store, who, bucket_name)
+    if context := request_context.current.get():
+        context.operation = "ReplicateObject"
+
+    async def apply_item(item: Item, is_first: bool) -> None:
+        check_key(item.key)
+        # A look-up collects the checks that its commit repeats, so each item needs its own.
+        own = copy(found)
+        own.check = partial(found.check) if found.check else None  # never a shared list
+        requester = replace(who, found=own)
+        if is_first:  # the rate limits have counted the request, which stands for this item
+            screen(own, requester, "ReplicateObject", item.key)
+            await authorization.count_against_bucket(store, requester, own)
+        else:
+            await admission.admit(store, requester, bucket_name, "ReplicateObject", item.key)
+        manifest, content = await framing.decode(Whole(item.body), item.manifest_sha256)
+        if manifest.piece is not None:
+            raise InvalidArgument("A batch cannot hold a piece.")
+        await apply(store, requester, bucket_name, item.key, manifest, content)
+
+    applying = (apply_item(item, position == 0) for position, item in enumerate(items))
+    return await asyncio.gather(*applying, return_exceptions=True)
 
 
 async def list_versions(

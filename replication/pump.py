@@ -15,6 +15,7 @@ from core.io import bridge
 from replication import models
 
 Key = TypeVar("Key", bound=Hashable)
+Work = Callable[[], Awaitable[None]]
 
 # After so long it stops starting transfers, so that the job can give its thread to another.
 TURN_S = 15.0
@@ -42,6 +43,8 @@ class Pump(Generic[Key]):
     """`slots` is the number of concurrent transfers in each lane. A key has one task at most."""
 
     def __init__(self, slots: Mapping[str, int]) -> None:
+        # With more than `SMALL_QUEUE`, so many stay in flight while the job records the others.
+        self.small_capacity = SMALL_QUEUE
         self._slots = slots
         self._semaphores = {lane: asyncio.Semaphore(count) for lane, count in slots.items()}
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
@@ -76,26 +79,38 @@ class Pump(Generic[Key]):
 
     def room(self, lane: str) -> int:
         """How many tasks the lane takes now."""
-        capacity = SMALL_QUEUE if lane == "small" else self._slots[lane]
+        capacity = self.small_capacity if lane == "small" else self._slots[lane]
         taken = sum(one == lane for one, _ in self._tasks.values())
-        return capacity - taken if self.is_open(lane) else 0
+        return max(0, capacity - taken) if self.is_open(lane) else 0
 
-    def start(self, lane: str, work: Mapping[Key, Callable[[], Awaitable[None]]]) -> None:
-        """Run each key's work when it gets a slot, unless the lane has closed by then."""
+    def start(
+        self,
+        lane: str,
+        work: Mapping[Key, Work],
+        batched: Callable[[Key], Work | None] = lambda _: None,
+    ) -> None:
+        """Run each key's work when it gets a slot, unless the lane has closed by then.
 
-        async def run(one: Callable[[], Awaitable[None]]) -> None:
+        At that moment, `batched` may replace it with work that shares a request and holds no slot.
+        """
+
+        async def run(key: Key, one: Work) -> None:
             async with self._semaphores[lane]:
-                if self.is_open(lane):
+                if not self.is_open(lane):
+                    return
+                if (replacement := batched(key)) is None:
                     await one()
+                    return
+            await replacement()
 
         async def create() -> None:
             for key, one in work.items():
-                self._tasks[key] = (lane, asyncio.create_task(run(one)))
+                self._tasks[key] = (lane, asyncio.create_task(run(key, one)))
 
         bridge.run(create())
 
     def wait(self, timeout_s: float = POLL_S) -> None:
-        """Return when all small tasks or a longer one have ended, or after the time-out."""
+        """Return when the oldest small tasks or a longer one have ended, or after the time-out."""
         bridge.run(self._wait(timeout_s))
 
     def close(self) -> None:
@@ -108,7 +123,8 @@ class Pump(Generic[Key]):
             task for lane, task in self._tasks.values() if lane != "small"
         ]
         if small:
-            ends.append(asyncio.gather(*small, return_exceptions=True))
+            oldest = small[:-SMALL_QUEUE] or small
+            ends.append(asyncio.gather(*oldest, return_exceptions=True))
         if ends:
             await asyncio.wait(ends, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
         for key, (_, task) in list(self._tasks.items()):

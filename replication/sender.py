@@ -23,11 +23,11 @@ from objects.models import Version
 from objstore_django import statements
 from replication import backlog, large_objects, links, ordering, source_access
 from replication.changes import Change
-from replication.errors import Down, Refused, Unavailable, reason_of
+from replication.errors import Down, Refused, SendAlone, Unavailable, reason_of
 from replication.links import delegation_of
 from replication.models import Link, Transfer
 from replication.principal import Principal
-from replication.pump import LARGE_BEGUN, Pump
+from replication.pump import LARGE_BEGUN, SMALL_QUEUE, Pump, Work
 from replication.targets.base import Target
 from replication.targets.local import LocalTarget
 from replication.targets.objstore import ObjstoreTarget
@@ -122,6 +122,7 @@ class Sender:
     def _start(self) -> bool:
         """Fill the lanes. Returns whether any key was due, even if it turned out to be held."""
         has_found, link = False, self._link
+        self._pump.small_capacity = SMALL_QUEUE * (2 if self._target.takes_batches else 1)
         for lane in _SLOTS:
             if not (room := self._pump.room(lane)):
                 continue
@@ -130,11 +131,22 @@ class Sender:
             keys = (self._prefers_new and find(is_new=True)) or find(is_new=False)
             if keys:
                 has_found = True
-                runs = self._load(lane, keys[:room])
-                self._pump.start(
-                    lane, {run[0].transfer.key: partial(self._send, lane, run) for run in runs}
-                )
+                # Each transaction locks its keys, so it takes a bounded number of them.
+                for first in range(0, min(room, len(keys)), SMALL_QUEUE):
+                    self._start_keys(lane, keys[:room][first : first + SMALL_QUEUE])
         return has_found
+
+    def _start_keys(self, lane: str, keys: list[str]) -> None:
+        runs = {run[0].transfer.key: run for run in self._load(lane, keys)}
+
+        def batched(key: str) -> Work | None:
+            fits = lane == "small" and all(change.fits_batch for change in runs[key])
+            if fits and self._target.takes_batches:
+                return partial(self._send, lane, runs[key], in_batch=True)
+            return None
+
+        singly = {key: partial(self._send, lane, run) for key, run in runs.items()}
+        self._pump.start(lane, singly, batched)
 
     @transaction.atomic
     def _load(self, lane: str, keys: list[str]) -> list[list[Change]]:
@@ -155,14 +167,17 @@ class Sender:
             for run in runs
         ]
 
-    async def _send(self, lane: str, changes: list[Change]) -> None:
+    async def _send(self, lane: str, changes: list[Change], *, in_batch: bool = False) -> None:
+        apply = self._target.apply_in_batch if in_batch else self._target.apply
         for change in changes:
             result = _Result(change.transfer)
             try:
                 await source_access.authorize(self._principal, change)
                 if self._target.keeps_identity:
                     await large_objects.require_segments_replicated(change)
-                result.is_done = await self._target.apply(change)
+                result.is_done = await apply(change)
+            except SendAlone:
+                return  # it is still due, and is loaded and authorized again
             except Exception as error:
                 if not isinstance(error, Refused | Unavailable | StoreError):
                     log.exception("Replication failed", extra={"key": change.transfer.key})

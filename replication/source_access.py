@@ -44,3 +44,5 @@ async def authorize(principal: Principal, change: Change) -> None:
     permissions.require(
         found, INTERNAL, key, [replace(one, version=seen, overrides=keys) for one in wanted]
     )
+    if change.fits_batch:
+        change.located = seen

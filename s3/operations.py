@@ -159,6 +159,7 @@ _BUCKET: tuple[Iterable[Operation], ...] = (
     _row("DeleteBucketReplication", _DELETE, "bucket", "replication", handler=replication.delete_rules),
     _row("GetReplicationProtocol", _GET, "service", "objstore-replica", handler=replication.get_protocol, public=True),
     _row("ListReplicas", _GET, "bucket", "objstore-replica", handler=replication.list_replicas),
+    _row("ReplicateObjects", _POST, "bucket", "objstore-replica", handler=replication.put_replicas, body="replica"),
     _row("ReplicateObject", _POST, "object", "objstore-replica", handler=replication.put_replica, body="replica"),
     _row("GetBucketLogging", _GET, "bucket", "logging", handler=access_logging.get_logging),
     _row("PutBucketLogging", _PUT, "bucket", "logging", handler=access_logging.put_logging, body="xml"),

@@ -138,6 +138,7 @@ _OBJECTS = {
     "GetObjectLegalHold": _on_version(Need("s3:GetObjectLegalHold")),
     "PutObjectLegalHold": _on_version(Need("s3:PutObjectLegalHold"), keys=_HOLD),
     "RestoreObject": _on_version(Need("s3:RestoreObject")),
+    "ReplicateObjects": Operation((Need("s3:ReplicateObject"),)),  # for each item
     "ReplicateObject": Operation(
         (Need("s3:ReplicateObject"),), _NEW_OBJECT | EXISTING, creates_object=True
     ),

@@ -31,7 +31,7 @@ def screen(
         parameters = Parameters(purpose=purposes.USABLE_BUCKETS)
     request = authorization.request_for(found, who, wanted, key, parameters)
     request.is_preliminary = True
-    if operation == "DeleteObjects":
+    if operation in ("DeleteObjects", "ReplicateObjects"):
         _require_any_access(found)  # its keys are in the body
         return
     if wanted.is_for_initiator and may_be_initiator:

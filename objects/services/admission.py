@@ -11,7 +11,7 @@ from objects.metadata.found import Found, Question
 from objects.store import Store
 
 # A stranger passes `screen` with these, without having any right in the bucket.
-_OPEN_TO_STRANGERS = frozenset({"CreateBucket", "DeleteObjects", None})
+_OPEN_TO_STRANGERS = frozenset({"CreateBucket", "DeleteObjects", "ReplicateObjects", None})
 _READS = frozenset({"GetObject", "HeadObject"})
 
 

@@ -177,15 +177,13 @@ BEGIN
 END
 $$;
 
--- Derive a version's status from its transfers and selections. The caller holds the key's lock.
-CREATE OR REPLACE FUNCTION settle_replication(the_version uuid) RETURNS void LANGUAGE plpgsql AS $$
+-- The status that follows from a version's transfers and selections.
+CREATE OR REPLACE FUNCTION replication_status(v version) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
-    v version;
     status text;
 BEGIN
-    SELECT * INTO v FROM version WHERE id = the_version;
-    IF NOT FOUND OR v.replication = 'REPLICA' THEN
-        RETURN;
+    IF v.replication = 'REPLICA' THEN
+        RETURN v.replication;
     END IF;
     SELECT CASE WHEN max(attempts) >= 3 THEN 'FAILED' WHEN count(*) > 0 THEN 'PENDING' END INTO status
     FROM replication_transfer t WHERE version_id = v.id AND action <> 'delete' AND (action <> 'amend' OR EXISTS (
@@ -195,9 +193,45 @@ BEGIN
            AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0))) THEN
         status := 'COMPLETED';
     END IF;
-    IF status IS DISTINCT FROM v.replication THEN
-        PERFORM revise_version(v, jsonb_build_object('replication', status));
+    RETURN status;
+END
+$$;
+
+-- Store and journal the status of distinct versions. The caller holds their keys' locks.
+CREATE OR REPLACE FUNCTION settle_replications(the_versions uuid[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    the_version uuid;
+    v version;
+    status text;
+    completed uuid[] := '{}';
+BEGIN
+    FOREACH the_version IN ARRAY the_versions LOOP
+        SELECT * INTO v FROM version WHERE id = the_version;
+        CONTINUE WHEN NOT FOUND;
+        status := replication_status(v);
+        CONTINUE WHEN status IS NOT DISTINCT FROM v.replication;
+        IF status = 'COMPLETED' THEN
+            completed := completed || v.id;
+        ELSE
+            PERFORM revise_version(v, jsonb_build_object('replication', status));
+        END IF;
+    END LOOP;
+    IF completed <> '{}' THEN
+        -- revise_version for all at once: starting an UPDATE of this table costs more than a row does.
+        WITH revised AS (
+            UPDATE version SET replication = 'COMPLETED' WHERE id = ANY (completed)
+            RETURNING id, bucket_id, key, is_null)
+        INSERT INTO change (kind, bucket_id, key, seq, body)
+        SELECT 'amend', bucket_id, key, nextval('version_seq'),
+               jsonb_build_object('id', id, 'is_null', is_null, 'set', '{"replication": "COMPLETED"}'::jsonb)
+        FROM revised;
     END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION settle_replication(the_version uuid) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM settle_replications(ARRAY[the_version]);
 END
 $$;
 

@@ -94,28 +94,34 @@ $$;
 CREATE OR REPLACE FUNCTION insert_replica(made version, extents jsonb) RETURNS commit_outcome
 LANGUAGE plpgsql AS $$
 DECLARE
-    newer version[];
+    newer version[] := '{}';
     one version;
     older version;
     result commit_outcome;
 BEGIN
-    PERFORM assign_ordinals(made.bucket_id, made.key, made.last_modified, true);
-    newer := ARRAY(
-        SELECT v FROM versions_since(made.bucket_id, made.key, made.last_modified) v
-        WHERE (v.last_modified, v.ordinal, coalesce(v.source_id, v.id))
-              > (made.last_modified, made.ordinal, coalesce(made.source_id, made.id))
-           -- Whatever arrives, the local order stays: only an unbroken run of the newest moves.
-           OR v.rank < (SELECT max(w.rank) FROM versions_since(made.bucket_id, made.key, made.last_modified) w
-                        WHERE (w.last_modified, w.ordinal) > (made.last_modified, made.ordinal))
-        ORDER BY v.rank DESC);
+    SELECT * INTO older FROM version WHERE bucket_id = made.bucket_id AND key = made.key ORDER BY rank LIMIT 1;
+    -- Usually the key has no version of this second or a later one, and nothing needs ordering.
+    IF older.last_modified >= made.last_modified THEN
+        PERFORM assign_ordinals(made.bucket_id, made.key, made.last_modified, true);
+        newer := ARRAY(
+            SELECT v FROM versions_since(made.bucket_id, made.key, made.last_modified) v
+            WHERE (v.last_modified, v.ordinal, coalesce(v.source_id, v.id))
+                  > (made.last_modified, made.ordinal, coalesce(made.source_id, made.id))
+               -- Whatever arrives, the local order stays: only an unbroken run of the newest moves.
+               OR v.rank < (SELECT max(w.rank) FROM versions_since(made.bucket_id, made.key, made.last_modified) w
+                            WHERE (w.last_modified, w.ordinal) > (made.last_modified, made.ordinal))
+            ORDER BY v.rank DESC);
+    END IF;
     made.rank := -nextval('version_seq');
     made.is_latest := cardinality(newer) = 0;
     made.superseded_at := (newer[1]).last_modified;
     result := ROW('done', made.id, -made.rank, made.last_modified, made.is_null, made.is_marker, made.size,
                   (made.is_latest AND NOT made.is_marker)::integer, 1);
-    SELECT * INTO older FROM version
-    WHERE bucket_id = made.bucket_id AND key = made.key AND rank > coalesce((newer[1]).rank, made.rank)
-    ORDER BY rank LIMIT 1;
+    IF older.last_modified >= made.last_modified THEN
+        SELECT * INTO older FROM version
+        WHERE bucket_id = made.bucket_id AND key = made.key AND rank > coalesce((newer[1]).rank, made.rank)
+        ORDER BY rank LIMIT 1;
+    END IF;
     IF older.is_latest THEN
         result := make_way(older, false, made.last_modified, result);
     ELSIF older.id IS NOT NULL THEN
@@ -156,10 +162,16 @@ $$;
 
 -- Listing positions are the only record of what an earlier release deleted.
 CREATE OR REPLACE FUNCTION has_tombstone(the_bucket uuid, the_key text, identity uuid) RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT EXISTS (SELECT FROM replication_tombstone WHERE id = tombstone_id(the_bucket, the_key, identity))
-        OR coalesce(recall_position(the_bucket, the_key, identity),
-                    recall_position(the_bucket, the_key, replica_alias(the_bucket, identity))) IS NOT NULL
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    tombstone uuid := tombstone_id(the_bucket, the_key, identity);
+    markers bytea[] := ARRAY[position_marker(the_bucket, the_key, identity),
+                             position_marker(the_bucket, the_key, replica_alias(the_bucket, identity))];
+BEGIN
+    -- Not by recall_position, an SQL function that would be planned again for every replica.
+    RETURN EXISTS (SELECT FROM replication_tombstone WHERE id = tombstone)
+        OR EXISTS (SELECT FROM listing_position WHERE marker = ANY (markers));
+END
 $$;
 
 -- The trigger of a deleted bucket. The job deletes its tombstones in small steps.
@@ -188,13 +200,17 @@ CREATE OR REPLACE FUNCTION restore_markers(made version, identity uuid) RETURNS 
 DECLARE
     expired version;
     restored integer := 0;
+    digest uuid := tombstone_key(made.bucket_id, made.key);
 BEGIN
+    IF NOT EXISTS (SELECT FROM replication_tombstone WHERE key_digest = digest) THEN
+        RETURN 0;
+    END IF;
     FOR expired IN
         SELECT m.* FROM replication_tombstone t, jsonb_populate_record(NULL::version, t.marker || jsonb_build_object(
             'bucket_id', made.bucket_id, 'key', made.key, 'is_marker', true, 'is_null', false, 'size', 0,
             'etag', '', 'headers', '{}'::jsonb, 'metadata', '{}'::jsonb, 'tags', '{}'::jsonb,
             'storage_class', 'STANDARD', 'storage_policy', '', 'lock_hold', false, 'replication', 'REPLICA')) m
-        WHERE t.key_digest = tombstone_key(made.bucket_id, made.key)
+        WHERE t.key_digest = digest
           AND (m.last_modified, m.ordinal, m.id) > (made.last_modified, made.ordinal, identity)
         ORDER BY m.last_modified, m.ordinal, m.id
     LOOP

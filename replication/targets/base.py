@@ -27,6 +27,15 @@ class Target(ABC):
     # Large transfers in flight that would have to start again if they were interrupted.
     unresumable = 0
 
+    @property
+    def takes_batches(self) -> bool:
+        """Whether `apply_in_batch` saves requests at the moment."""
+        return False
+
+    async def apply_in_batch(self, change: Change) -> bool:
+        """`apply`, in a request that other small changes share. It may raise `SendAlone`."""
+        return await self.apply(change)
+
     @abstractmethod
     async def apply(self, change: Change) -> bool:
         """Send a change, or the next piece of a large one. Returns whether it is finished."""

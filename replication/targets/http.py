@@ -190,13 +190,17 @@ def _check(status: int, document: bytes) -> None:
     # CompleteMultipartUpload can fail with the status 200.
     if status < 300 and not (document.lstrip().startswith(b"<") and b"<Error>" in document):
         return
-    code = xml_value(document, "Code")
-    reason = f"The remote answered {status} {code}: {xml_value(document, 'Message')}"[:500]
+    raise error_of(status, xml_value(document, "Code"), xml_value(document, "Message"))
+
+
+def error_of(status: int, code: str, message: str) -> Exception:
+    """What a remote's error response means for the change that was sent."""
+    reason = f"The remote answered {status} {code}: {message}"[:500]
     if code in _NOT_FOUND:
-        raise _NOT_FOUND[code](reason)
+        return _NOT_FOUND[code](reason)
     # One key's provider being down must not hold up the objects under other keys.
     if code.startswith("KMS."):
-        raise Refused(reason)
+        return Refused(reason)
     if status in _DOWN_STATUSES or code in _DOWN_CODES:
-        raise Down(reason)
-    raise (Unavailable if status in _BUSY_STATUSES else Refused)(reason)
+        return Down(reason)
+    return (Unavailable if status in _BUSY_STATUSES else Refused)(reason)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TypeVar
 
 import msgspec
@@ -11,14 +11,20 @@ import msgspec
 from core.io import bridge
 from core.io.streams import SMALL, Body
 from replication import framing
+from replication.batch_format import Item
+from replication.changes import Change
 from replication.errors import Refused
 from replication.inventory import AFTER_KEY, Entry
 from replication.manifest import DIGEST_HEADER, SUBRESOURCE, VERSIONS_HEADER, Manifest, Progress
 from replication.models import Remote
 from replication.targets.base import IdentityTarget
+from replication.targets.batcher import Batcher
 from replication.targets.http import RemoteBucket
 
 T = TypeVar("T")
+
+# In bytes per second. Single requests can use up a lower limit, and do so more evenly.
+_MIN_BATCH_BANDWIDTH = 1 << 20
 
 
 class ObjstoreTarget(IdentityTarget):
@@ -26,16 +32,35 @@ class ObjstoreTarget(IdentityTarget):
         super().__init__()
         self._http = RemoteBucket(remote, bucket, bandwidth)
         self._versions: list[str] | None = None
+        self._batcher = Batcher(self._http)
+        self._is_throttled = 0 < bandwidth < _MIN_BATCH_BANDWIDTH
+        self._batched_keys: set[str] = set()
+
+    @property
+    def takes_batches(self) -> bool:
+        """Known from the response to a single change, so a light load costs no extra request."""
+        return "3" in (self._versions or ()) and self._batcher.is_usable and not self._is_throttled
+
+    async def apply_in_batch(self, change: Change) -> bool:
+        self._batched_keys.add(change.transfer.key)
+        try:
+            return await self.apply(change)
+        finally:
+            self._batched_keys.remove(change.transfer.key)
 
     async def takes_pieces(self) -> bool:
         """Asked in each run of the job, so that an upgrade of the remote is noticed."""
         if self._versions is None:
-            headers = await self._http.service_headers(SUBRESOURCE)
-            self._versions = headers.get(VERSIONS_HEADER, "1").replace(",", " ").split()
+            self._versions = _versions(await self._http.service_headers(SUBRESOURCE))
         return "2" in self._versions
 
     async def send(self, key: str, manifest: Manifest, content: Body) -> None:
-        await self._post(key, manifest, content)
+        if key in self._batched_keys:
+            text = msgspec.json.encode(manifest)
+            body = b"".join([one async for one in framing.encode(text, manifest, content)])
+            await self._batcher.send(Item(key, hashlib.sha256(text).hexdigest(), body))
+        else:
+            await self._post(key, manifest, content)
 
     async def send_piece(self, key: str, manifest: Manifest, content: Body) -> Progress:
         return _decode(await self._post(key, manifest, content), Progress)
@@ -49,6 +74,7 @@ class ObjstoreTarget(IdentityTarget):
             position = (rows[-1].key, rows[-1].rank)
 
     async def close(self) -> None:
+        await self._batcher.close()
         await self._http.close()
 
     async def _post(self, key: str, manifest: Manifest, content: Body) -> bytes:
@@ -60,11 +86,18 @@ class ObjstoreTarget(IdentityTarget):
         pieces = framing.encode(text, manifest, content)
         is_small = manifest.request_bytes <= SMALL
         body = b"".join([one async for one in pieces]) if is_small else pieces
-        return (await self._http.request("POST", key, {SUBRESOURCE: ""}, headers, body))[1]
+        received, document = await self._http.request("POST", key, {SUBRESOURCE: ""}, headers, body)
+        if VERSIONS_HEADER in received:
+            self._versions = _versions(received)
+        return document
 
     def _page(self, key: str, rank: int) -> list[Entry]:
         query = {SUBRESOURCE: "", "key-marker": key, "marker": str(-rank)}
         return _decode(bridge.run(self._http.request("GET", "", query))[1], list[Entry])
+
+
+def _versions(headers: Mapping[str, str]) -> list[str]:
+    return headers.get(VERSIONS_HEADER, "1").replace(",", " ").split()
 
 
 def _decode(document: bytes, shape: type[T]) -> T:

@@ -1,16 +1,28 @@
 """A bucket's replication rules, and the requests of an objstore that replicates to this one."""
 
+import logging
+from copy import copy
+
 import msgspec
 
-from core.errors import ReplicationConfigurationNotFoundError
+from core.errors import ReplicationConfigurationNotFoundError, StoreError
+from core.names import MAX_KEY_BYTES
+from core.observability import metrics
+from objects.services.access_logs.delivery import is_logged
 from objects.store import Store
-from replication import framing, protocol, rules
+from replication import batch_format, framing, protocol, rules
 from replication.manifest import DIGEST_HEADER, PROTOCOL, VERSIONS, VERSIONS_HEADER
+from s3.render import unexpected
 from s3.request.bodies import parsed, read_document
 from s3.request.paging import number
 from s3.request.subject import bucket_of, key_of
 from s3.shapes.replication import parse_replication, replication_result
 from s3.wire import Call, Reply, header, xml_reply
+from s3.worker import bucket_log
+
+log = logging.getLogger(__name__)
+
+_VERSIONS = header(VERSIONS_HEADER.encode(), VERSIONS)
 
 
 async def get_rules(call: Call, store: Store) -> Reply:
@@ -37,7 +49,7 @@ async def get_protocol(call: Call, store: Store) -> Reply:
         200,
         [
             header(b"x-objstore-replication", str(PROTOCOL)),
-            header(VERSIONS_HEADER.encode(), VERSIONS),
+            _VERSIONS,
             header(b"x-amz-bucket-region", store.config.s3.region),
         ],
     )
@@ -47,7 +59,32 @@ async def put_replica(call: Call, store: Store) -> Reply:
     manifest, content = await framing.decode(call.body, call.headers.get(DIGEST_HEADER, ""))
     who, bucket = call.who, bucket_of(call).name
     progress = await protocol.apply(store, who, bucket, key_of(call), manifest, content)
-    return Reply(200) if progress is None else _json_reply(progress)
+    return Reply(200, [_VERSIONS]) if progress is None else _json_reply(progress)
+
+
+async def put_replicas(call: Call, store: Store) -> Reply:
+    """A batch. Its status is 200 even if items fail, since each has a result of its own."""
+    items = await batch_format.decode(call.body, call.headers.get(DIGEST_HEADER, ""))
+    failures = await protocol.apply_batch(store, call.who, bucket_of(call).name, items)
+    results = []
+    for item, failure in zip(items, failures, strict=True):
+        error = None if failure is None else unexpected(failure)
+        if error is not failure:
+            log.error("Replica failed", exc_info=failure, extra={"request_id": call.request_id})
+        _record_item(call, store, item.key, error)
+        results.append(batch_format.Result.of(error))
+    return _json_reply(batch_format.Response(results))
+
+
+def _record_item(call: Call, store: Store, key: str, error: StoreError | None) -> None:
+    """The error metric and the bucket's access log show an item like a request of its own."""
+    if error is not None:
+        metrics.errors.add((error.code, "ReplicateObject"))
+    if is_logged(bucket := bucket_of(call)):
+        single = copy(call)
+        single.key = key[:MAX_KEY_BYTES]
+        status = 200 if error is None else error.public.status
+        bucket_log.log_request(store, bucket, single, status, error, None)
 
 
 async def list_replicas(call: Call, store: Store) -> Reply:

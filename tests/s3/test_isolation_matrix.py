@@ -39,6 +39,7 @@ OWNER_IS_TOLD = {
     **{f"Get{name}": {404} for name in _UNSET},
     **{f"Put{name}": {400} for name in _UNSET},  # sent without a body
     "ReplicateObject": {400},
+    "ReplicateObjects": {400},
     "ListenNotification": {400},  # sent without an event
     "ListenBucketNotification": {400},
     "DeleteBucket": {409},
@@ -56,6 +57,8 @@ STRANGER_IS_TOLD = {
     "WriteGetObjectResponse": (501, "NotImplemented"),
     "CreateBucket": (409, "BucketAlreadyExists"),
 }
+# These have their keys in the body, and refuse each one separately.
+USER_IS_TOLD = {"DeleteObjects": (200, ""), "ReplicateObjects": (400, "BadDigest")}
 ROWS = [row for row in TABLE if row.name not in PUBLIC]
 
 
@@ -98,7 +101,7 @@ def identities(
         yield f"nobody, {form}", attempt.by_nobody(form, house), DENIED
         stranger = STRANGER_IS_TOLD.get(row.name, DENIED)
         yield f"stranger, {form}", attempt.signed(form, house.stranger), stranger
-        user = DENIED if row.name != "DeleteObjects" else (200, "")
+        user = USER_IS_TOLD.get(row.name, DENIED)
         yield f"user, {form}", attempt.signed(form, house.user), user
         disabled = (403, "InvalidAccessKeyId")
         yield f"disabled, {form}", attempt.signed(form, house.disabled), disabled

@@ -68,6 +68,7 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "DeletePublicAccessBlock": ("s3:PutBucketPublicAccessBlock",),
     "GetBucketOwnershipControls": ("s3:GetBucketOwnershipControls",),
     "ListReplicas": ("s3:ListBucketVersions",),
+    "ReplicateObjects": ("s3:ReplicateObject",),
     "ReplicateObject": ("s3:ReplicateObject",),
     "PutBucketOwnershipControls": ("s3:PutBucketOwnershipControls",),
     "DeleteBucketOwnershipControls": ("s3:PutBucketOwnershipControls",),
