@@ -44,6 +44,12 @@ def install(opened: Store) -> None:
     _stores[os.getpid()] = opened
 
 
+def flush_access_logs() -> None:
+    """Deliver the access log records that this process has buffered, within a few seconds."""
+    if (opened := _stores.get(os.getpid())) is not None:
+        bridge.run(opened.access_logs.flush())
+
+
 def close() -> None:
     """Seal this process's open segments. Otherwise a job seals them when their leases end."""
     if (opened := _stores.pop(os.getpid(), None)) is not None:

@@ -81,7 +81,7 @@ def node(arguments: argparse.Namespace) -> None:
 def worker(arguments: argparse.Namespace) -> None:
     """Background jobs: both pools of Celery workers, one of them, or the given queues."""
     if arguments.queues:
-        options = ["--concurrency", str(arguments.concurrency or config().jobs.workers)]
+        options = worker_pools.prefork_options(arguments.concurrency or config().jobs.workers)
         options += ["--queues", arguments.queues, "--hostname", f"{arguments.queues}@%h"]
     elif arguments.pool:
         options = worker_pools.celery_options(arguments.pool, config().jobs, arguments.concurrency)
@@ -177,7 +177,7 @@ def _parser() -> argparse.ArgumentParser:
             one.add_argument(
                 "--concurrency",
                 type=int,
-                help="number of processes (OBJSTORE_JOBS_WORKERS), or threads of the external pool",
+                help="most processes (OBJSTORE_JOBS_WORKERS), or threads of the external pool",
             )
     return parser
 

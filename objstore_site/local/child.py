@@ -49,6 +49,8 @@ class Child:
     log_offset: int = 0
     # The processes it runs itself: the gateway's and Celery's workers.
     workers: frozenset[int] = frozenset()
+    # Whether it ends idle workers on purpose. It replaces only those that died.
+    may_shrink: bool = False
 
     def shorten_log(self, most: int = LOG_KEPT) -> None:
         """Shorten the log of the process while it runs."""
@@ -86,6 +88,8 @@ class Child:
         if self.process is None:
             return []
         before, self.workers = self.workers, _children(self.process.pid)
+        if self.may_shrink and len(self.workers) < len(before):
+            return []
         return sorted(before - self.workers)
 
     def backoff_s(self) -> float:

@@ -5,8 +5,8 @@ that happens once, while the servers start, and not beside the first requests of
 just become ready.
 
 Here: both ends, `ForkServer` for the runner and `main` for the process itself. Not here: which
-processes are started so (`plan`). The gateway and the nodes are not: they need little of it, and
-nobody else's end may be theirs.
+processes are started so (`plan`). The gateway and the nodes must outlive the fork server, so the
+runner adopts them (`Independent`).
 
 Promise: whatever ends the fork server ends its children, and whatever ends the runner ends it.
 """
@@ -30,8 +30,8 @@ from types import FrameType
 
 from setproctitle import setproctitle
 
-from objstore_site.local import privileges
-from objstore_site.local.interpreter import Interpreter
+from objstore_site.local import adoption, privileges
+from objstore_site.local.interpreter import Interpreter, Process
 
 # Loaded before anything is forked. None of them starts a thread or opens a connection.
 LOADED = (
@@ -46,6 +46,12 @@ LOADED = (
     "objstore_site.processes.usable",
     "workers.runtime.beat",
     "workers.runtime.dispatcher",
+    "workers.runtime.scaling",
+    "workers.runtime.watchdog",
+    "storage_nodes.node.daemon",
+    "objstore_site.processes.gateway",
+    "objstore_site.processes.safety",
+    "objstore_site.s3_asgi",
     "objstore_site.console.web",
     "objstore_site.wsgi",
     "objstore_site.urls",  # Celery loads it too, for Django's system checks
@@ -109,13 +115,16 @@ class ForkServer:
                 self._process = self._interpreter.start(command, self._log, theirs.fileno())
         return self._orders
 
-    def start(self, command: Sequence[str], log: Path) -> Forked:
-        """The same as `Interpreter.start`, once everything is loaded."""
+    def start(self, command: Sequence[str], log: Path, *handover: int) -> Forked:
+        """The same as `Interpreter.start`, once everything is loaded.
+
+        Given the descriptor of a `handover` socket, the child waits there to be adopted.
+        """
         orders = self.begin()
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         order = json.dumps({"command": list(command), "log": str(log)}).encode()
         with theirs, suppress(OSError):  # nobody there: heard at once
-            socket.send_fds(orders, [order], [theirs.fileno()])
+            socket.send_fds(orders, [order], [theirs.fileno(), *handover])
         if born := ours.recv(_MOST_BYTES):
             return Forked(int(born), ours)
         assert self._process is not None
@@ -134,13 +143,38 @@ class ForkServer:
         self._orders = self._process = None
 
 
+class Independent:
+    """Starts one process that shares the fork server's memory, but does not depend on it.
+
+    A restart uses a new interpreter, so that it works whatever state the fork server is in.
+    """
+
+    def __init__(self, server: ForkServer, interpreter: Interpreter) -> None:
+        self._server: ForkServer | None = server
+        self._interpreter = interpreter
+
+    def start(self, command: Sequence[str], log: Path) -> Process:
+        """The same as `Interpreter.start`."""
+        server, self._server = self._server, None
+        if server is not None:
+            ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+            with ours:
+                with theirs:
+                    intermediate = server.start(command, log, theirs.fileno())
+                if (adopted := adoption.adopt(intermediate, ours)) is not None:
+                    return adopted
+        return self._interpreter.start(command, log)
+
+
 def main() -> None:
     """Load, fork as ordered, and in each child be the program that was asked for."""
+    # Collections would take time, and leave holes that each child writes into.
+    gc.disable()
     for name in LOADED:
         importlib.import_module(name)
     importlib.import_module("workers.runtime.tasks").load_handlers()
-    gc.collect()
     gc.freeze()
+    gc.enable()
     command = _fork_as_ordered(socket.socket(fileno=sys.stdin.fileno()))
     if command:
         # As long as the command line of the fork server, at most.
@@ -163,7 +197,7 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
     dying_with_us = privileges.dying_with(os.getpid(), signal.SIGTERM)
     signal.signal(signal.SIGCHLD, tell_deaths)
     while True:
-        order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, 1)
+        order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, 2)
         if not order:
             return []
         news_of_it = socket.socket(fileno=lines[0])
@@ -173,6 +207,8 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
         if not pid:
             break
         news[pid] = news_of_it
+        for handover in lines[1:]:
+            os.close(handover)
         with suppress(OSError):
             news_of_it.send(str(pid).encode())
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGCHLD})
@@ -183,6 +219,8 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
         line.close()
     told = json.loads(order)
     _settle(orders, Path(told["log"]))
+    if len(lines) > 1:
+        adoption.leave_parent(socket.socket(fileno=lines[1]))
     return list(told["command"])
 
 

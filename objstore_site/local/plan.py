@@ -10,7 +10,7 @@ from pathlib import Path
 
 from core.config import Config, environment
 from objstore_site.local.child import Child
-from objstore_site.local.fork_server import ForkServer
+from objstore_site.local.fork_server import ForkServer, Independent
 from objstore_site.local.home import Home
 from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.marks import MARK
@@ -65,7 +65,9 @@ class Plan:
     def nodes(self) -> list[Child]:
         """The storage nodes; they need nothing else to run."""
         return [
-            self._serving(f"node-{number}", NODES, self._fresh, "node", "--number", str(number))
+            self._serving(
+                f"node-{number}", NODES, self._independent(), "node", "--number", str(number)
+            )
             for number in range(1, self._nodes + 1)
         ]
 
@@ -73,7 +75,7 @@ class Plan:
         """What a client waits for, and who tells it where the drives are."""
         apis = ["gateway", "swift"] if self._has_swift else ["gateway"]
         return [
-            *(self._serving(role, DOORS, self._fresh, role) for role in apis),
+            *(self._serving(role, DOORS, self._independent(), role) for role in apis),
             self._serving("dispatcher", DOORS, self.fork_server, "dispatcher"),
         ]
 
@@ -92,9 +94,13 @@ class Plan:
         """Only for a store that has joined a namespace."""
         return self._serving("cell", DOORS, self.fork_server, "cell")
 
+    def _independent(self) -> Starter:
+        return Independent(self.fork_server, self._fresh)
+
     def _serving(self, name: str, stop_order: int, starter: Starter, *role: str) -> Child:
         log = self._home.logs / f"{name}.log"
-        return Child(name, ["objstore_site.serve", *role], starter, log, stop_order)
+        command = ["objstore_site.serve", *role]
+        return Child(name, command, starter, log, stop_order, may_shrink=role[0] == "worker")
 
 
 def _inherited(config: Config, home: Home, servers: Servers) -> dict[str, str]:

@@ -28,13 +28,17 @@ def queues(pool: str) -> list[str]:
 
 def celery_options(pool: str, settings: Jobs, concurrency: int | None) -> list[str]:
     """The arguments of `celery worker` for this pool."""
-    kind, size = "prefork", settings.workers
+    sizing = prefork_options(concurrency or settings.workers)
     if pool == EXTERNAL:
-        kind, size = "threads", settings.external_threads
-    return [
-        *("--pool", kind, "--concurrency", str(concurrency or size)),
-        *("--queues", ",".join(queues(pool)), "--hostname", f"{pool}@%h"),
-    ]
+        threads = concurrency or settings.external_threads
+        sizing = ["--pool", "threads", "--concurrency", str(threads)]
+    return [*sizing, "--queues", ",".join(queues(pool)), "--hostname", f"{pool}@%h"]
+
+
+def prefork_options(most: int) -> list[str]:
+    """The arguments for a pool that has one process while it is idle, and `most` under load."""
+    scaling = ["--autoscale", f"{most},1"] if most > 1 else []
+    return ["--pool", "prefork", "--concurrency", str(most), *scaling]
 
 
 def run_both(concurrency: int | None) -> int:

@@ -64,6 +64,7 @@ def test_the_run_after_a_killed_runner_carries_on(store: LocalStore) -> None:
     _put(store, "runner")
 
     store.kill_runner()
+    wait_for(lambda: not _pids(store, "gateway") + _pids(store, "node"), "its children to exit")
     store.start()
 
     assert _kept(store, "runner") == BODY

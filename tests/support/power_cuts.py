@@ -183,11 +183,11 @@ class NodeCuts(Lives):
 
     def _serving(self, power: FileSystem) -> list[int]:
         """The node that serves the drives there."""
-        asked_for = f"--number\0{self._powers.index(power) + 1}\0".encode()
+        asked_for = f"--number {self._powers.index(power) + 1} ".encode()
         found = []
         for pid in faults.pids(self.store.home, "node"):
             with suppress(OSError):
-                if asked_for in Path(f"/proc/{pid}/cmdline").read_bytes():
+                if asked_for in Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" "):
                     found.append(pid)
         assert found, f"no node serves {power.root}"
         return found

@@ -10,8 +10,9 @@ from pathlib import Path
 import psutil
 import pytest
 
+from objstore_site.local.adoption import Adopted
 from objstore_site.local.child import Child
-from objstore_site.local.fork_server import ForkServer
+from objstore_site.local.fork_server import ForkServer, Independent
 from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.plan import REPOSITORY
 from objstore_site.local.waiting import wait_until
@@ -178,12 +179,17 @@ def test_a_long_log_is_cut_while_the_process_goes_on(make_child, tmp_path: Path)
     assert child.log.read_text() == "second\n"
 
 
-def test_children_end_with_the_fork_server_and_the_next_has_another(tmp_path: Path) -> None:
+def test_only_adopted_children_outlive_the_fork_server_and_the_next_has_another(
+    tmp_path: Path,
+) -> None:
     interpreter = Interpreter(environment=dict(os.environ), directory=REPOSITORY)
     server = ForkServer(interpreter, tmp_path / "server.log")
     command = ["tests.support.run_code", "import signal; signal.pause()"]
     first, second = (Child("test", command, server, tmp_path / "log", stop_order=1) for _ in "12")
     first.start()
+    adopted = Child("test", command, Independent(server, interpreter), first.log, stop_order=1)
+    adopted.start()
+    assert isinstance(adopted.process, Adopted)
     old = psutil.Process(first.process.pid).parent()
 
     old.kill()
@@ -193,6 +199,13 @@ def test_children_end_with_the_fork_server_and_the_next_has_another(tmp_path: Pa
     assert psutil.Process(second.process.pid).parent() != old
     server.end()
     assert _dies(second) == "killed by SIGTERM"
+
+    assert adopted.death() is None
+    os.killpg(adopted.process.pid, signal.SIGUSR1)
+    assert _dies(adopted) == "killed by SIGUSR1"
+    adopted.start()
+    assert not isinstance(adopted.process, Adopted)
+    adopted.finish(within_s=0)
 
 
 def test_a_fork_server_that_cannot_load_is_a_death_with_a_reason(tmp_path: Path) -> None:
@@ -206,4 +219,8 @@ def test_a_fork_server_that_cannot_load_is_a_death_with_a_reason(tmp_path: Path)
     assert _dies(child) == "exit code 1"
     assert str(tmp_path / "server.log") in child.last_words()
     assert "nowhere" in (tmp_path / "server.log").read_text()
+
+    child.starter = Independent(server, interpreter)
+    child.start()
+    assert _dies(child) == "exit code 0"
     server.end()

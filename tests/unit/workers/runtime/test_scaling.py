@@ -1,0 +1,72 @@
+"""A worker's pool grows for jobs that wait, and shrinks once it is idle."""
+
+import subprocess
+import sys
+
+import psutil
+
+from tests.support.local_store import wait_for
+from tests.support.repository import REPOSITORY
+from workers.runtime.scaling import SHRINK_AFTER_S, PoolSize
+
+# The file `publish` queues two tasks, of which neither ends unless both run at once.
+WORKER = """
+import multiprocessing, pathlib, sys, uuid
+from celery.signals import worker_ready
+from objstore_site.celery import app
+from objstore_site.processes.worker_pools import prefork_options
+from workers.runtime import scaling
+
+scaling.SHRINK_AFTER_S = scaling.CHECK_EVERY_S = 0.2
+barrier, queue, directory = multiprocessing.Barrier(2), uuid.uuid4().hex, pathlib.Path(sys.argv[1])
+
+@app.task(name="meet")
+def meet():
+    barrier.wait()
+    (directory / f"{uuid.uuid4()}.met").touch()
+
+def publish():
+    if (directory / "publish").exists():
+        (directory / "publish").unlink()
+        meet.apply_async(queue=queue)
+        meet.apply_async(queue=queue)
+
+@worker_ready.connect
+def start(sender, **_):
+    sender.timer.call_repeatedly(0.1, publish)
+
+app.worker_main(["worker", "-Q", queue, "--without-mingle", *prefork_options(2)])
+"""
+
+
+def test_a_burst_of_short_jobs_neither_grows_a_pool_nor_keeps_it_large():
+    size = PoolSize(1, 4)
+    assert size.wanted(now=0, processes=1, jobs=3) == 1
+    assert size.wanted(now=0.2, processes=1, jobs=0) == 1
+    assert size.wanted(now=60, processes=2, jobs=3) == 2
+    assert size.wanted(now=60.2, processes=2, jobs=0) == 1
+
+
+def test_waiting_jobs_grow_a_pool_which_shrinks_only_when_idle():
+    size = PoolSize(1, 4)
+    size.wanted(now=0, processes=1, jobs=9)
+    assert size.wanted(now=1, processes=1, jobs=9) == 4
+    assert size.wanted(now=SHRINK_AFTER_S, processes=4, jobs=0) == 4
+    assert size.wanted(now=SHRINK_AFTER_S + 1, processes=4, jobs=1) == 4
+    assert size.wanted(now=SHRINK_AFTER_S + 1, processes=4, jobs=0) == 1
+
+
+def test_an_urgent_job_does_not_wait():
+    assert PoolSize(1, 2).wanted(now=0, processes=1, jobs=2, is_urgent=True) == 2
+
+
+def test_a_real_pool_grows_shrinks_and_grows_again(process_environment, tmp_path):
+    command = [sys.executable, "-c", WORKER, str(tmp_path)]
+    with subprocess.Popen(command, cwd=REPOSITORY, env=process_environment) as worker:
+        try:
+            for count in (2, 4):
+                (tmp_path / "publish").touch()
+                wait_for(lambda n=count: len(list(tmp_path.glob("*.met"))) == n, "both tasks")
+                wait_for(lambda: len(psutil.Process(worker.pid).children()) == 1, "one process")
+        finally:
+            worker.kill()  # its pool dies with it
