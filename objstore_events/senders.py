@@ -7,15 +7,12 @@ import ssl
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
+from importlib import import_module
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import orjson
 import urllib3
-from amqp.exceptions import MessageNacked
-from celery import Celery
-from kombu import Connection
-from kombu.exceptions import KombuError
 from redis.exceptions import RedisError
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
 
@@ -144,11 +141,12 @@ def _celery(name: str, destination: Destination) -> Iterator[Send]:
             raise SendFailed(reason, is_outage=True) from error
 
     # An application of its own: the store's has another broker and a key prefix.
-    app = Celery(set_as_current=False, fixups=[])
+    # Imported here, because gateways and commands load this module and need no Celery.
+    app = import_module("celery").Celery(set_as_current=False, fixups=[])
     broker = _broker(destination.url)
     failures: tuple[Any, ...] = (
-        KombuError,
-        MessageNacked,
+        import_module("kombu.exceptions").KombuError,
+        import_module("amqp.exceptions").MessageNacked,
         OSError,
         *broker.connection_errors,
         *broker.channel_errors,
@@ -161,7 +159,7 @@ def _celery(name: str, destination: Destination) -> Iterator[Send]:
             deadline.call(name, broker.release, timeout_s=TIMEOUT_S)
 
 
-def _broker(url: str) -> Connection:
+def _broker(url: str) -> Any:
     options: dict[str, Any] = {"max_retries": 0}
     tls: Any = None
     if url.startswith("amqp"):
@@ -172,7 +170,9 @@ def _broker(url: str) -> Connection:
         address = RedisAddress.parse(url)
         options |= {"socket_timeout": TIMEOUT_S, "socket_connect_timeout": TIMEOUT_S}
         url, tls = address.broker_url, dict(address.tls)
-    return Connection(url, ssl=tls, connect_timeout=TIMEOUT_S, transport_options=options)
+    return import_module("kombu").Connection(
+        url, ssl=tls, connect_timeout=TIMEOUT_S, transport_options=options
+    )
 
 
 SENDERS: dict[str, Callable[[str, Destination], AbstractContextManager[Send]]] = {

@@ -2,9 +2,11 @@
 themselves.
 """
 
+import gc
 import sys
 
 import django
+from django.apps import apps
 from django.core.management import execute_from_command_line, get_commands
 from django.db.utils import OperationalError
 
@@ -48,12 +50,25 @@ def main() -> None:
         if not STOPPED & set(sys.argv[1:2]):
             reach_running_store()
         _refuse_without_store(sys.argv[1:])
+        _load_django(sys.argv[1:])
         with acting_as(command_context("".join(sys.argv[1:2]))):
             execute_from_command_line(sys.argv)
     except ConfigurationError as why:
         sys.exit(f"The configuration cannot be used: {why.message}")
     except OperationalError as why:
         sys.exit(f"The database is unreachable: {why}")
+
+
+def _load_django(arguments: list[str]) -> None:
+    """Without garbage collection, which would take a quarter of a short command's time."""
+    if apps.ready or any(one.startswith(("--settings", "--pythonpath")) for one in arguments):
+        return
+    gc.disable()
+    try:
+        django.setup()
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _refuse_without_store(arguments: list[str]) -> None:

@@ -24,6 +24,10 @@ def test_beat_loads_no_work_of_any_family() -> None:
     assert not {"workers.handlers.segments.encode", "workers.helpers.storage", "aiohttp"} & loaded
 
 
+def test_a_gateway_loads_no_library_of_other_roles() -> None:
+    assert not {"boto3", "celery", "kombu", "pyarrow"} & loaded_by("import objstore_site.s3_asgi")
+
+
 def loaded_by(program: str) -> set[str]:
     """The modules a new interpreter has when it has run this."""
     asks = [sys.executable, "-c", f"{program}; import sys; print(*sys.modules)"]
