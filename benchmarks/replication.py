@@ -1,5 +1,6 @@
 """`python -m benchmarks.replication`: how fast a backlog drains, and the lag under light load."""
 
+import argparse
 import asyncio
 import statistics
 import time
@@ -13,9 +14,9 @@ from benchmarks.s3 import Bodies
 from tests.support.local_store import wait_for
 from tests.support.regions import Region, create_versioned
 
-CASES = {"4 KiB": (4096, 8000), "16 MiB": (16 << 20, 32), "256 MiB": (256 << 20, 2)}
+CASES = {"4KiB": (4096, 8000), "16MiB": (16 << 20, 32), "256MiB": (256 << 20, 2)}
 CONNECTIONS = 32
-PACED_S = 15
+PACED_S = 10
 ARRIVALS = """
     SELECT key, extract(epoch FROM at)::float FROM change WHERE kind = 'put' AND key LIKE %s
 """
@@ -55,43 +56,77 @@ def drain(source: Region) -> tuple[float, int]:
         def is_done() -> bool:
             nonlocal peak
             peak = max(peak, *map(processes.resident_bytes, workers))
-            return not database.execute(
-                "SELECT 1 FROM version WHERE replication = 'PENDING' LIMIT 1"
-            ).fetchone()
+            return not database.execute("SELECT 1 FROM replication_transfer LIMIT 1").fetchone()
 
         wait_for(is_done, "the backlog to drain", within_s=600)
     return time.monotonic() - began, peak
 
 
+def one_round(
+    source: Region, target: Region, prefix: str, size: int, count: int
+) -> dict[str, float]:
+    """Write straight to the target, then drain a backlog of as many objects."""
+
+    def cpu_ms(region: Region) -> float:
+        return processes.cpu_by_role(region.store.home).total() * 1000 / count
+
+    source.store.manage("jobs", "pause", "--family", "replicate")
+    asyncio.run(put(source, f"backlog-{prefix}", size, count))
+    wait_until_idle(source.store.home)
+    before = cpu_ms(target)
+    direct = asyncio.run(put(target, f"direct-{prefix}", size, count))
+    direct_ms = cpu_ms(target) - before
+    wait_until_idle(target.store.home)
+    source_before, target_before = cpu_ms(source), cpu_ms(target)
+    source.store.manage("jobs", "resume", "--family", "replicate")
+    seconds, peak = drain(source)
+    return {
+        "PUTs/s": direct,
+        "replicas/s": count / seconds,
+        "ratio": count / seconds / direct,
+        "CPU ms per PUT": direct_ms,
+        "CPU ms per replica, source": cpu_ms(source) - source_before,
+        "CPU ms per replica, target": cpu_ms(target) - target_before,
+        "worker MiB": peak >> 20,
+    }
+
+
+def lag_report(source: Region, target: Region, size: int, rate: float) -> str:
+    """The lag of objects that are written at a steady rate."""
+    prefix = f"paced-{size}"
+    asyncio.run(put(source, prefix, size, 2 + int(rate * PACED_S), rate))
+    drain(source)
+    sent, arrived = commit_times(source, prefix), commit_times(target, prefix)
+    lags = [arrived[key] - at for key, at in sent.items()]
+    p99 = statistics.quantiles(lags, n=100, method="inclusive")[-1]
+    return f"p99 lag {p99:.1f} s over {len(lags)} objects at a tenth of the PUT rate"
+
+
 def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.replication", description=__doc__)
+    parser.add_argument("--sizes", nargs="+", choices=CASES, default=["4KiB"])
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    if options.rounds < 1:
+        parser.error("--rounds must be positive")
     with own_store() as first, own_store() as second:
         source, target = Region(first), Region(second)
         create_versioned("shared", source.s3, target.s3)
         source.add_remote("peer", second.access)
         source.replicate("shared")
-        for name, (size, count) in CASES.items():
-            first.manage("jobs", "pause", "--family", "replicate")
-            asyncio.run(put(source, f"backlog-{size}", size, count))
-            wait_until_idle(first.home)
-            direct = asyncio.run(put(target, f"direct-{size}", size, count))
-            wait_until_idle(second.home)
-            first.manage("jobs", "resume", "--family", "replicate")
-            seconds, peak = drain(source)
-            print(
-                f"{name}: drains at {count / seconds / direct:.2f} of {direct:.1f} PUTs/s,"
-                f" worker {peak >> 20} MiB"
-            )
+        for name in options.sizes:
+            size, count = CASES[name]
+            rounds = [
+                one_round(source, target, f"{size}-{number}", size, count)
+                for number in range(options.rounds)
+            ]
+            for figure in rounds[0]:
+                values = [one[figure] for one in rounds]
+                spread = f"{min(values):.2f} to {max(values):.2f}"
+                print(f"{name}: {figure}: {statistics.median(values):.2f} ({spread})")
             if count >= CONNECTIONS:
-                prefix, rate = f"paced-{size}", direct / 10
-                asyncio.run(put(source, prefix, size, 2 + int(rate * PACED_S), rate))
-                drain(source)
-                sent, arrived = commit_times(source, prefix), commit_times(target, prefix)
-                lags = [arrived[key] - at for key, at in sent.items()]
-                p99 = statistics.quantiles(lags, n=100, method="inclusive")[-1]
-                print(
-                    f"{name}: p99 lag {p99:.1f} s over {len(lags)} objects at a tenth of that",
-                    flush=True,
-                )
+                rate = statistics.median(one["PUTs/s"] for one in rounds) / 10
+                print(f"{name}: {lag_report(source, target, size, rate)}", flush=True)
 
 
 if __name__ == "__main__":
