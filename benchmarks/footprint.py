@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import os
+import statistics
 import sys
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -17,8 +21,14 @@ from benchmarks import processes
 from benchmarks.client import UNSIGNED, Access, Connection, Fault, Signer, once
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.s3 import MIB, table_row
+from tests.s3.accounts import patient_client
+from tests.support.local_store import LocalStore
+from tests.support.repository import REPOSITORY
 
 KEY_BYTES = 43
+SAMPLES, SAMPLE_EVERY_S = 5, 2
+# Bytes, objects and connections.
+LOAD = ((4096, 3000, 16), (MIB, 200, 16), (32 * MIB, 24, 16))
 _SIZES = """
     SELECT coalesce(pg_partition_root(oid), oid)::regclass::text,
            sum(pg_total_relation_size(oid))::bigint
@@ -37,6 +47,59 @@ def memory_table(home: Path) -> str:
     rows = [[role, str(counts[role]), f"{size / MIB:.0f}"] for role, size in sizes.most_common()]
     total = ["all", str(counts.total()), f"{sizes.total() / MIB:.0f}"]
     return "\n".join(map(table_row, [["Role", "Processes", "PSS, MiB"], ["---"] * 3, *rows, total]))
+
+
+def total_mib(home: Path) -> float:
+    """The PSS of all the store's processes."""
+    total = 0
+    for pid in processes.of_home(home):
+        with suppress(psutil.NoSuchProcess):
+            total += psutil.Process(pid).memory_full_info().pss
+    return total / MIB
+
+
+def idle_report(home: Path, idle_s: float) -> str:
+    """CPU time of the start and of idling, and the memory afterwards with its spread."""
+    wait_until_idle(home)
+    start_s = processes.cpu_by_role(home).total()
+    time.sleep(idle_s)
+    idle_cpu_s = processes.cpu_by_role(home).total() - start_s
+    totals = []
+    for _ in range(SAMPLES):
+        time.sleep(SAMPLE_EVERY_S)
+        totals.append(total_mib(home))
+    return (
+        f"{memory_table(home)}\n\n"
+        f"Idle: {statistics.median(totals):.0f} MiB ({min(totals):.0f} to {max(totals):.0f} in"
+        f" {SAMPLES} samples). CPU: {start_s:.1f} s for the first start, {idle_cpu_s:.1f} s in"
+        f" {idle_s:.0f} idle seconds."
+    )
+
+
+def peak_under_load_mib(store: LocalStore) -> float:
+    """The largest PSS while the objects of `LOAD` are written, read back and sealed."""
+    s3, peak = patient_client(store), 0.0
+    s3.create_bucket(Bucket="load")
+
+    def transfer(body: bytes, number: int) -> None:
+        where = {"Bucket": "load", "Key": f"{len(body)}/{number}"}
+        s3.put_object(**where, Body=body)
+        if s3.get_object(**where)["Body"].read() != body:
+            raise Fault(f"GET {where['Key']}: wrong content")
+
+    def load() -> None:
+        for size, count, connections in LOAD:
+            with ThreadPoolExecutor(connections) as clients:
+                list(clients.map(partial(transfer, os.urandom(size)), range(count)))
+        wait_until_idle(store.home)
+
+    with ThreadPoolExecutor(1) as background:
+        loading = background.submit(load)
+        while not loading.done():
+            peak = max(peak, total_mib(store.home))
+            time.sleep(0.5)
+        loading.result()
+    return peak
 
 
 def _table_sizes(database_url: str) -> Counter[str]:
@@ -75,18 +138,21 @@ def database_table(access: Access, database_url: str, count: int) -> str:
 def main() -> None:
     """Start a store and print both tables."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.footprint", description=__doc__)
-    parser.add_argument("--objects", type=int, default=100_000, help="0 measures only memory")
-    parser.add_argument("--idle-s", type=float, default=70, help="long enough for periodic jobs")
+    parser.add_argument("--objects", type=int, default=20_000, help="0 measures only memory")
+    parser.add_argument("--idle-s", type=float, default=100, help="until pools have shrunk")
+    parser.add_argument("--small", action="store_true", help="deploy/small.yaml on one drive")
+    parser.add_argument("--load", action="store_true", help="also the peak during transfers")
     options = parser.parse_args()
     if min(options.objects, options.idle_s) < 0:
         parser.error("--objects and --idle-s must not be negative")
-    with own_store() as store:
+    settings = {"OBJSTORE_CONFIG": str(REPOSITORY / "deploy/small.yaml")} if options.small else {}
+    with own_store(settings, has_one_drive=options.small) as store:
         store.wait_for_console()
-        time.sleep(options.idle_s)
-        wait_until_idle(store.home)
-        sys.stdout.write(memory_table(store.home) + "\n\n")
+        sys.stdout.write(idle_report(store.home, options.idle_s) + "\n\n")
         if options.objects:
             print(database_table(store.access, store.database_url, options.objects))
+        if options.load:
+            print(f"Peak under load: {peak_under_load_mib(store):.0f} MiB")
 
 
 if __name__ == "__main__":

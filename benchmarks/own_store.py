@@ -21,12 +21,16 @@ SETTLES_WITHIN_S = 60.0
 
 
 @contextmanager
-def own_store(settings: Mapping[str, str] | None = None) -> Iterator[LocalStore]:
+def own_store(
+    settings: Mapping[str, str] | None = None, *, has_one_drive: bool = False
+) -> Iterator[LocalStore]:
     """A store that runs; afterwards nothing is left of it."""
     home = Path(tempfile.mkdtemp(prefix="objstore-bench-"))
     # As root, PostgreSQL runs as a user of its own, which must be able to enter the home.
     home.chmod(0o755)
     store = LocalStore(home, settings=settings or {})
+    if has_one_drive:
+        store.run_command.append(str(home / "disk"))
     try:
         store.start()
         yield store

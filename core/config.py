@@ -48,6 +48,7 @@ def setting(
 class Database:
     """PostgreSQL stores the metadata and the job queue."""
     url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
+    shared_buffers: int = setting("256MiB", "Page cache of the embedded server. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_within("16MiB", "1TiB"))
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
     commit_connections: int = setting("1", "Connections per gateway worker for commit batches.", kind=text.positive)
     waiting_connections: int = setting("1", "Connections per gateway worker for commits that wait for a lock.", kind=text.positive)
@@ -221,7 +222,7 @@ class Caches:
 @dataclass(frozen=True, kw_only=True)
 class Jobs:
     """Background work."""
-    workers: int = setting("2", "Processes of one worker for the store's own jobs, such as repair.", kind=text.positive)
+    workers: int = setting("2", "Maximum processes of one worker for the store's own jobs, such as repair. An idle worker keeps one.", kind=text.positive)
     external_threads: int = setting("16", "Threads of one worker for jobs that call a tier, remote, event target or KMS. Each destination takes one at a time.", kind=text.positive)
     poll_s: float = setting("1", "How often the dispatcher polls for due jobs.", kind=text.positive_number)
     sweep_after_s: float = setting("60", "Delay before a job lost in delivery is sent again. In a cluster, `objstore run` makes it 10.", kind=text.positive_number)

@@ -12,7 +12,7 @@ from objstore_site.ha.site import Site
 from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
 from objstore_site.hosts.network import bracketed, listening_ip
 from objstore_site.local import ports, programs
-from objstore_site.local.postgres import TUNING, USER
+from objstore_site.local.postgres import TUNING, USER, memory_settings
 
 ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT = 2379, 2380, 8008
 HA_PORTS = (ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT)
@@ -154,6 +154,7 @@ def _postgresql(site: Site, roster: Roster, pem: str) -> dict[str, Any]:
         for name, value in TUNING.items()
         if name not in (*_SHARED_PARAMETERS, "listen_addresses")
     }
+    parameters |= memory_settings(site.config.database.shared_buffers)
     parameters |= {**_SILENCE, "unix_socket_directories": str(site.postgres_sockets), "ssl": "off"}
     if site.uses_tls:
         parameters |= {"ssl": "on", "ssl_cert_file": pem, "ssl_key_file": pem}

@@ -67,6 +67,15 @@ TUNING = {
 PREDECESSOR = ("lock file", "shared memory", "is another postmaster")
 
 
+def memory_settings(shared_buffers_bytes: int) -> dict[str, str]:
+    """What `database.shared_buffers` changes in `TUNING`."""
+    size_mib = shared_buffers_bytes >> 20
+    return {
+        "shared_buffers": f"{size_mib}MB",
+        "maintenance_work_mem": f"{min(size_mib // 2, 128)}MB",
+    }
+
+
 class EmbeddedPostgres:
     """One postmaster over one data directory."""
 

@@ -9,7 +9,12 @@ from core.config import Config
 from objstore_site.hosts import membership
 from objstore_site.local import programs
 from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres, create_database, is_alive
+from objstore_site.local.postgres import (
+    EmbeddedPostgres,
+    create_database,
+    is_alive,
+    memory_settings,
+)
 from objstore_site.local.redis import EmbeddedRedis
 from objstore_site.processes.safety import connections_needed
 from objstore_site.running import Servers
@@ -52,7 +57,10 @@ class LocalServers:
             home.database,
             sockets / "postgresql",
             log=home.logs / "postgresql.log",
-            settings={"max_connections": str(max_connections(config))},
+            settings={
+                "max_connections": str(max_connections(config)),
+                **memory_settings(config.database.shared_buffers),
+            },
             shared=host,
             pem=pem,
         )

@@ -1,0 +1,22 @@
+# For a host with one disk and 1 GiB of memory; see docs/how-to/small-host.md.
+database:
+  shared_buffers: 32MiB
+  listing_connections: 1
+s3:
+  workers: 1
+  inflight: 16
+console:
+  threads: 2
+coding:
+  segment_size: 16MiB
+packing:
+  memory_budget: 16MiB
+caches:
+  identities: 1000
+  bodies: 8MiB
+jobs:
+  workers: 1
+  external_threads: 4
+select:
+  processes: 1
+  memory_bytes: 256MiB
