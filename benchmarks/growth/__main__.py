@@ -28,7 +28,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--versions", type=int, nargs="+", default=[1_000_000, 10_000_000])
     parser.add_argument(
-        "--steps", nargs="*", choices=STEPS, default=STEPS, help="rebuild needs a snapshot first"
+        "--steps", nargs="+", choices=STEPS, default=STEPS, help="in this order, also across runs"
     )
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep and reuse the stores here")
     parser.add_argument("--profile", action="store_true", help="print the slowest statements")

@@ -72,7 +72,10 @@ def backup(versions: int) -> Costs:
 
 
 def snapshot(versions: int) -> Costs:
-    """A journal snapshot. It is written to one drive instead of four, to save disk space."""
+    """A journal snapshot. It is written to one drive instead of four, to save disk space.
+
+    The journal job would make the other copies, so `routine` must not follow.
+    """
     with patch("workers.helpers.storage.NICENESS", 0):  # or it would starve on busy cores
         drives = storage()
     state = journal.lineage(drives)
