@@ -145,11 +145,11 @@ def lineage(here: Storage) -> rows.State:
     return known
 
 
-def _copy_all(here: Storage, done: int) -> Generator[Step, None, int]:
+def _copy_all(here: Storage, done: int, *, may_end: bool = True) -> Generator[Step, None, int]:
     """What is new into files, up to the first that is not full; how many changes in all."""
     while file := copy_next(lineage(here), here):
         done += file.count
-        yield Step(done=done, cursor=done)
+        yield Step(done=done, cursor=done if may_end else None)
         if file.count < MOST_CHANGES and len(file.content) < MOST_BYTES:
             break
     return done
@@ -261,16 +261,17 @@ def _drives_now(here: Storage, kind: Kind) -> list[int]:
 def _tend(known: rows.State, here: Storage, done: int) -> Iterator[Step]:
     """What else there is to do, while new changes go on being copied."""
     copied_at = clock.monotonic()
-    for _ in _upkeep(known, here):
-        yield Step(done=done, cursor=done)
+    for is_busy in _upkeep(known, here):
+        # With a cursor, the end of a time slice would cancel the copy of a large file, every time.
+        yield Step(done=done, cursor=None if is_busy else done)
         if clock.monotonic() - copied_at >= COPY_EVERY_S:
-            done = yield from _copy_all(here, done)
+            done = yield from _copy_all(here, done, may_end=not is_busy)
             copied_at = clock.monotonic()
 
 
-def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
+def _upkeep(known: rows.State, here: Storage) -> Iterator[bool]:
     """Drop old changes, trash what the second newest snapshot made needless, spread the other
-    files, and record where they are.
+    files, and record where they are. Yields whether work on the drives is in progress.
     """
     mark = journal_placement.mark()
     found = yield from _beside(journal_files.listed(here.stores))
@@ -281,9 +282,9 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
         return
     feed.expire_lagging()
     while rows.drop_day(KEEP_DAYS):
-        yield
+        yield False
     while rows.drop_strays(KEEP_DAYS):
-        yield
+        yield False
     spreader = Spreader(here)
     # The newest snapshot and what follows it come first: a rebuild needs nothing else.
     for name in sorted(found, key=lambda name: (name.number < (known.snapshot or 0), name)):
@@ -294,7 +295,7 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
             found[name] = yield from _beside(spreader.spread(name, held))
         else:
             continue
-        yield
+        yield False
     recorded = placements(known, found)
     journal_placement.replace(mark, recorded)
     if not all(one.drives for one in recorded):
@@ -302,12 +303,12 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[None]:
     rows.tended()
 
 
-def _beside(work: Coroutine[Any, Any, Result]) -> Generator[None, None, Result]:
+def _beside(work: Coroutine[Any, Any, Result]) -> Generator[bool, None, Result]:
     """The result of work on drives, any of which may be slow; changes have their turn meanwhile."""
     doing = start(work)
     try:
         while not wait([doing], timeout=COPY_EVERY_S).done:
-            yield
+            yield True
         return doing.result()
     finally:
         doing.cancel()
