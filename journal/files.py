@@ -112,8 +112,9 @@ class Writing:
             avoid(drive)
         writing = cls(name, made, enough=enough, on_bad=avoided.add)
         if len(made) < enough:
+            too_few = writing._too_few()
             await writing.abandon()
-            raise writing._too_few()
+            raise too_few
         return writing
 
     async def append(self, pieces: Sequence[Buffer]) -> None:
