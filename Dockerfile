@@ -13,6 +13,8 @@ RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
  && .venv/bin/pip uninstall --yes py-rattler
 
 FROM python:3.12-slim
+# Compose files written for MinIO often run curl as their health check.
+RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 900 --create-home --home-dir /var/lib/objstore objstore
 WORKDIR /opt/objstore
 COPY --from=build /opt/objstore/.venv .venv
