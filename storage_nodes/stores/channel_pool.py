@@ -122,7 +122,8 @@ class ChannelPool:
                         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                         probe_when_idle(connection)
                         await loop.sock_connect(connection, address)
-                        self._channels.append(await self._upgrade(connection))
+                        channel = await self._upgrade(connection)
+                        self._channels.append(channel)
                         cleanup.pop_all()
                         return
         except OSError:

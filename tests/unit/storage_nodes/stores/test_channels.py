@@ -114,6 +114,17 @@ async def test_opening_and_reading_a_shard_takes_no_http_request(store, monkeypa
     assert await store.stat(ShardName(uuid4(), 1, 0)) is None
 
 
+async def test_a_channel_is_kept_although_requests_came_while_it_opened(node):
+    store = node.http()
+    pool = store.read_channels
+    pool.pick()
+    while not pool._opening.done():
+        pool.pick()
+        await asyncio.sleep(0)
+    assert pool.pick() is not None
+    await store.close()
+
+
 async def test_a_node_of_version_1_is_sent_no_stat_frame(node, monkeypatch):
     monkeypatch.setattr(channel_pool, "VERSION_2", "Never-Announced")
     store = await connected(node.http())
