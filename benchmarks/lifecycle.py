@@ -14,6 +14,7 @@ import django
 import psycopg
 
 from benchmarks import processes
+from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
 from core import config
 from tests.s3.accounts import patient_client
@@ -55,15 +56,10 @@ def compare(
                 cpu_s[name].append(_cpu_s(home) - used_s)
     for name, found in rates.items():
         print(
-            f"{name}: {statistics.median(found):,.0f}/s ({min(found):,.0f} to {max(found):,.0f}),"
-            f" {statistics.median(cpu_s[name]):.2f} CPU-seconds a round"
+            f"{name}: {statistics.mean(found):,.0f}/s ({min(found):,.0f} to {max(found):,.0f}),"
+            f" {statistics.mean(cpu_s[name]):.2f} CPU-seconds a round"
         )
-    first, second = rates.values()
-    ratios = [one / other for one, other in zip(first, second, strict=True)]
-    print(
-        f"Ratio of the medians: {statistics.median(first) / statistics.median(second):.2f}"
-        f" ({min(ratios):.2f} to {max(ratios):.2f} in {rounds} rounds)"
-    )
+    print(f"Ratio in {rounds} rounds: {ratio(*rates.values())}")
 
 
 def _cpu_s(home: Path) -> float:
