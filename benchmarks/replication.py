@@ -9,6 +9,7 @@ import psycopg
 
 from benchmarks import processes
 from benchmarks.client import Connection, Signer
+from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.s3 import Bodies
 from tests.support.local_store import wait_for
@@ -83,7 +84,6 @@ def one_round(
     return {
         "PUTs/s": direct,
         "replicas/s": count / seconds,
-        "ratio": count / seconds / direct,
         "CPU ms per PUT": direct_ms,
         "CPU ms per replica, source": cpu_ms(source) - source_before,
         "CPU ms per replica, target": cpu_ms(target) - target_before,
@@ -123,7 +123,9 @@ def main() -> None:
             for figure in rounds[0]:
                 values = [one[figure] for one in rounds]
                 spread = f"{min(values):.2f} to {max(values):.2f}"
-                print(f"{name}: {figure}: {statistics.median(values):.2f} ({spread})")
+                print(f"{name}: {figure}: {statistics.mean(values):.2f} ({spread})")
+            rates = ([one[figure] for one in rounds] for figure in ("replicas/s", "PUTs/s"))
+            print(f"{name}: ratio: {ratio(*rates)}")
             if count >= CONNECTIONS:
                 rate = statistics.median(one["PUTs/s"] for one in rounds) / 10
                 print(f"{name}: {lag_report(source, target, size, rate)}", flush=True)

@@ -11,6 +11,7 @@ import psutil
 
 from benchmarks import processes
 from benchmarks.client import Access
+from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.peers import PEERS
 from tests.s3.accounts import client_for
@@ -68,15 +69,12 @@ def compare(name: str, ours: Target, theirs: Target, megabytes: int, rounds: int
     if len({result for pair in pairs for result, _, _ in pair}) > 1:
         raise SystemExit(f"The results of the {name} filter differ.")
     figures = [
-        f"{megabytes / statistics.median(wall_s for _, wall_s, _ in runs):.0f} MB/s and"
-        f" {statistics.median(cpu_s for _, _, cpu_s in runs):.1f} CPU-seconds"
+        f"{megabytes / statistics.mean(wall_s for _, wall_s, _ in runs):.0f} MB/s and"
+        f" {statistics.mean(cpu_s for _, _, cpu_s in runs):.1f} CPU-seconds"
         for runs in zip(*pairs, strict=True)
     ]
-    ratios = [other[1] / own[1] for own, other in pairs]
-    print(
-        f"{name}: objstore {figures[0]}; MinIO {figures[1]}; {statistics.median(ratios):.2f} of"
-        f" its rate ({min(ratios):.2f} to {max(ratios):.2f})"
-    )
+    own_s, other_s = ([wall_s for _, wall_s, _ in runs] for runs in zip(*pairs, strict=True))
+    print(f"{name}: objstore {figures[0]}; MinIO {figures[1]}; {ratio(other_s, own_s)} of its rate")
 
 
 def main() -> None:
