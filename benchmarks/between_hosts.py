@@ -109,9 +109,9 @@ def _options() -> argparse.Namespace:
         "--delay-ms", type=float, default=0, help="add this to each round trip between servers"
     )
     parser.add_argument("--sizes", default="4k,1m,16m")
-    parser.add_argument("--conc", type=int, default=52)
+    parser.add_argument("--conc", type=int, default=32)
     parser.add_argument("--seconds", type=float, default=2.0)
-    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     parser.set_defaults(payload="signed", no_single=True)
     options = parser.parse_args()
