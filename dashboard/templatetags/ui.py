@@ -10,7 +10,10 @@ from django import forms, template
 from django.utils.html import format_html
 from lucide.templatetags.lucide import lucide
 
+from dashboard.paging import pager
+
 register = template.Library()
+register.inclusion_tag("dashboard/parts/pager.html", takes_context=True)(pager)
 
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB")
 
@@ -64,12 +67,6 @@ def control(field: forms.BoundField) -> str:
 def fields(form: forms.BaseForm) -> dict[str, Any]:
     """A form's errors and labelled fields. Put it in `.field-grid` for several columns."""
     return {"form": form}
-
-
-@register.inclusion_tag("dashboard/parts/pager.html", takes_context=True)
-def pager(context: template.RequestContext, next_cursor: str | None) -> dict[str, Any]:
-    """Links that set `?cursor=` and keep the other parameters."""
-    return {"query": context.request.GET, "next_cursor": next_cursor}
 
 
 @register.inclusion_tag("dashboard/parts/empty.html")
