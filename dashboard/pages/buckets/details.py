@@ -20,7 +20,7 @@ from dashboard.pages.buckets.downloads import MEDIA, media_type
 from dashboard.pages.buckets.fields import (
     TagsField,
 )
-from dashboard.pages.buckets.protection import RetentionForm
+from dashboard.pages.buckets.object_lock import RetentionForm
 from dashboard.router import page
 from dashboard.views import describe_error, errors_into
 from objects.values.lock_state import Lock
