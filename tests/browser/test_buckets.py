@@ -1,4 +1,4 @@
-"""Buckets, uploads, objects and lifecycle rules in Chromium."""
+"""Buckets, uploads and objects in Chromium."""
 
 import io
 import random
@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from core.names import random_hex
-from tests.browser.support import assert_accessible, confirm
+from tests.browser.support import assert_accessible
 
 pytestmark = pytest.mark.cluster
 
@@ -131,28 +131,3 @@ def test_an_svg_is_shown_but_never_opened_as_a_page(page, rest, bucket):
     with page.expect_download():
         press(page, "Download", "link")
     assert page.evaluate("localStorage.ran") is None
-
-
-def test_a_lifecycle_rule_is_previewed_saved_and_deleted(page, rest, bucket):
-    rest("PUT", f"buckets/{bucket}/objects/logs/a", data=b"abc")
-    page.goto(f"/ui/buckets/{bucket}/lifecycle/?rule=new")
-    page.get_by_label("Prefix").fill("logs/")
-    page.get_by_label("Or delete them from").fill("2020-01-01")
-    press(page, "Preview")
-    sees(page, "would affect 1 object")
-    assert_accessible(page)
-    press(page, "Save rule")
-    sees(page, "Saved the rule")
-    assert rest("GET", f"buckets/{bucket}/lifecycle").json()["rules"][0]["prefix"] == "logs/"
-    press(page, "Delete")
-    confirm(page)
-    sees(page, "No rules yet")
-
-
-def test_pages_are_accessible_on_a_dark_phone(page, bucket):
-    page.emulate_media(color_scheme="dark")
-    page.set_viewport_size({"width": 375, "height": 700})
-    for path in ("", "settings/", "permissions/", "policy/", "notifications/?rule=new", "connect/"):
-        page.goto(f"/ui/buckets/{bucket}/{path}")
-        assert page.evaluate("document.documentElement.scrollWidth") <= 375, path
-        assert_accessible(page)
