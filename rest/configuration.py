@@ -77,18 +77,25 @@ def part(
     storage: Storage,
     read_operation: str,
     *,
+    title: str | None = None,
     change_role: str | None = None,
 ) -> None:
-    """Serve `buckets/{bucket}/NAME`. A GET is the S3 operation `read_operation`."""
+    """Serve `buckets/{bucket}/NAME`. A GET is the S3 operation `read_operation`.
+
+    `title` is what the API reference calls the part, if that is not its name.
+    """
+    subject = f"a bucket's {title or name}"
 
     class View(DataView):
-        @extend_schema(responses=shape)
+        @extend_schema(summary=f"Read {subject}", responses=shape)
         def get(self, request: Request, bucket: str) -> Response:
             """Read this part of the configuration, with its ETag."""
             current = call(buckets.get, self.requester, bucket, read_operation)
             return response_with_etag(storage.read(current))
 
-        @extend_schema(request=shape, responses=shape, parameters=CONDITIONS)
+        @extend_schema(
+            summary=f"Replace {subject}", request=shape, responses=shape, parameters=CONDITIONS
+        )
         def put(self, request: Request, bucket: str) -> Response:
             """Replace this part of the configuration."""
             given, operation = self.body(shape), read_operation.replace("Get", "Put")
@@ -98,7 +105,9 @@ def part(
 
         if storage.remove is not None:
 
-            @extend_schema(responses={204: None}, parameters=CONDITIONS)
+            @extend_schema(
+                summary=f"Remove {subject}", responses={204: None}, parameters=CONDITIONS
+            )
             def delete(self, request: Request, bucket: str) -> Response:
                 """Remove this part of the configuration."""
                 assert storage.remove is not None

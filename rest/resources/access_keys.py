@@ -79,7 +79,11 @@ class AccessKeyView(ApiView):
         denials.require(self.identity, key.user, "ListAccessKeys")
         return Response(AccessKeySerializer(key).data)
 
-    @extend_schema(request=KeyChangeSerializer, responses=AccessKeySerializer)
+    @extend_schema(
+        summary="Disable or enable an access key",
+        request=KeyChangeSerializer,
+        responses=AccessKeySerializer,
+    )
     def patch(self, request: Request, access_key: str) -> Response:
         """Disable an access key. An admin can enable it again."""
         keys.enable_key(self.identity, access_key, **self.body(KeyChangeSerializer))
@@ -96,7 +100,11 @@ class AccessKeyView(ApiView):
 class AccessKeyRotationView(ApiView):
     role = Role.TENANT_USER
 
-    @extend_schema(request=RotationSerializer, responses={201: IssuedKeySerializer})
+    @extend_schema(
+        summary="Rotate an access key",
+        request=RotationSerializer,
+        responses={201: IssuedKeySerializer},
+    )
     def post(self, request: Request, access_key: str) -> Response:
         """Create a replacement key and retire this one."""
         issued = keys.rotate_key(self.identity, access_key, **self.body(RotationSerializer))

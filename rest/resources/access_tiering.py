@@ -122,12 +122,13 @@ part(
     ArchiveRulesSerializer,
     document(ArchiveRules, _parse_rules, asdict),
     "GetBucketIntelligentTieringConfiguration",
+    title="Intelligent-Tiering rules",
 )
 
 
 @route("buckets/<str:bucket>/intelligent-tiering/usage")
 class BucketAccessUsageView(DataView):
-    @extend_schema(responses=AccessUsageSerializer)
+    @extend_schema(summary="Show a bucket's usage by access level", responses=AccessUsageSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The bucket's bytes per level and by time since the last read."""
         view = call(buckets.get, self.requester, bucket, _READ_RULES)
@@ -136,7 +137,11 @@ class BucketAccessUsageView(DataView):
 
 @route("buckets/<str:bucket>/intelligent-tiering/preview")
 class RulesPreviewView(DataView):
-    @extend_schema(request=RulesPreviewSerializer, responses=TieringMovesSerializer)
+    @extend_schema(
+        summary="Preview a bucket's Intelligent-Tiering rules",
+        request=RulesPreviewSerializer,
+        responses=TieringMovesSerializer,
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """What would move under the given rules, or else the saved ones. Saves nothing."""
         view = call(preview.authorized_bucket, self.requester, bucket)
@@ -155,7 +160,11 @@ class AccessLevelListView(ApiView):
 
 @route("tiering/levels/<str:name>")
 class AccessLevelView(ApiView):
-    @extend_schema(request=AccessLevelSettingsSerializer, responses=AccessLevelSerializer)
+    @extend_schema(
+        summary="Change an access level",
+        request=AccessLevelSettingsSerializer,
+        responses=AccessLevelSerializer,
+    )
     def patch(self, request: Request, name: str) -> Response:
         """Map a level to a storage policy, a drive group or a remote tier, or change its days."""
         given = self.body(AccessLevelSettingsSerializer)
@@ -163,14 +172,16 @@ class AccessLevelView(ApiView):
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, name: str) -> Response:
-        """Unmap a level. Its objects stay where they are."""
+        """Unmap an access level. Its objects stay where they are."""
         levels.remove(name, actor=self.identity.actor)
         return Response(status=204)
 
 
 @route("tiering/usage")
 class AccessUsageView(ApiView):
-    @extend_schema(responses=AccessUsageSerializer)
+    @extend_schema(
+        summary="Show the store's usage by access level", responses=AccessUsageSerializer
+    )
     def get(self, request: Request) -> Response:
         """The store's bytes per level and by time since the last read."""
         return Response(AccessUsageSerializer(report.usage()).data)
@@ -178,7 +189,11 @@ class AccessUsageView(ApiView):
 
 @route("tiering/preview")
 class LevelPreviewView(ApiView):
-    @extend_schema(request=LevelPreviewSerializer, responses=TieringMovesSerializer)
+    @extend_schema(
+        summary="Preview a change to the access levels",
+        request=LevelPreviewSerializer,
+        responses=TieringMovesSerializer,
+    )
     def post(self, request: Request) -> Response:
         """What would move after a change of one level, or with the saved ones. Saves nothing."""
         given, wanted = self.body(LevelPreviewSerializer), levels.mapped()
@@ -197,13 +212,17 @@ class GroupReservationListView(ApiView):
 
 @route("group-reservations/<str:name>")
 class GroupReservationView(ApiView):
-    @extend_schema(request=GroupOwnerSerializer, responses=GroupReservationSerializer)
+    @extend_schema(
+        summary="Reserve a drive group for a tenant",
+        request=GroupOwnerSerializer,
+        responses=GroupReservationSerializer,
+    )
     def put(self, request: Request, name: str) -> Response:
         """Reserve a drive group, so that it takes no other tenant's data."""
         tenant = self.identity.acting_user(self.body(GroupOwnerSerializer)["tenant"]).tenant
         return Response(reservations.reserve(name, tenant, actor=self.identity.actor))
 
-    @extend_schema(responses={204: None})
+    @extend_schema(summary="Release a reserved drive group", responses={204: None})
     def delete(self, request: Request, name: str) -> Response:
         """Open the group to all tenants again."""
         reservations.release(name, actor=self.identity.actor)

@@ -34,7 +34,11 @@ class AuditQuery(PageQuery):
 
 @route("audit")
 class AuditListView(ApiView):
-    @extend_schema(parameters=[AuditQuery], responses=page_of(AuditEntrySerializer))
+    @extend_schema(
+        summary="List the audit log",
+        parameters=[AuditQuery],
+        responses=page_of(AuditEntrySerializer),
+    )
     def get(self, request: Request) -> Response:
         """Management actions from every API, newest first."""
         query = self.query(AuditQuery)

@@ -132,14 +132,14 @@ class BatchView(DataView):
 
 @route("batch/<uuid:batch_id>", alias=True)
 class BatchJobView(DataView):
-    @extend_schema(responses=BatchJobSerializer)
+    @extend_schema(summary="Show the progress of a batch job", responses=BatchJobSerializer)
     def get(self, request: Request, batch_id: UUID) -> Response:
         """Show the progress of a job that this token or log-in started."""
         return Response(BatchJobSerializer(batch_jobs.status(self.requester, batch_id)).data)
 
     @extend_schema(responses={200: BatchJobSerializer})
     def delete(self, request: Request, batch_id: UUID) -> Response:
-        """Cancel the job. What it has done stays done."""
+        """Cancel a batch job. What it has done stays done."""
         return Response(BatchJobSerializer(batch_jobs.cancel(self.requester, batch_id)).data)
 
 

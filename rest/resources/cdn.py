@@ -108,7 +108,7 @@ class NewPurgeSerializer(Shape):
 
 @route("cdns")
 class CdnListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(CdnSerializer))
+    @extend_schema(summary="List CDNs", parameters=[PageQuery], responses=page_of(CdnSerializer))
     def get(self, request: Request) -> Response:
         """The CDNs, with their backlog of purges."""
         return paginate(Cdn.objects.all(), CdnSerializer, self.query(PageQuery), "name")
@@ -124,12 +124,12 @@ class CdnListView(ApiView):
 
 @route("cdns/<str:name>")
 class CdnView(ApiView):
-    @extend_schema(responses=CdnSerializer)
+    @extend_schema(summary="Describe a CDN", responses=CdnSerializer)
     def get(self, request: Request, name: str) -> Response:
         """One CDN, with its backlog of purges."""
         return Response(registry.status(registry.find(name)))
 
-    @extend_schema(request=CdnSettingsSerializer, responses=CdnSerializer)
+    @extend_schema(summary="Change a CDN", request=CdnSettingsSerializer, responses=CdnSerializer)
     def patch(self, request: Request, name: str) -> Response:
         """Change the given settings, and retry waiting purges at once."""
         given = registry.Definition(**self.body(CdnSettingsSerializer))
@@ -144,7 +144,7 @@ class CdnView(ApiView):
 
 @route("cdns/<str:name>/test")
 class CdnTestView(ApiView):
-    @extend_schema(request=None, responses={204: None})
+    @extend_schema(summary="Test a CDN", request=None, responses={204: None})
     def post(self, request: Request, name: str) -> Response:
         """Send a harmless purge now."""
         registry.send_test(name)
@@ -153,7 +153,9 @@ class CdnTestView(ApiView):
 
 @route("cdns/<str:name>/purges")
 class CdnPurgeListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(CdnPurgeSerializer))
+    @extend_schema(
+        summary="List a CDN's purges", parameters=[PageQuery], responses=page_of(CdnPurgeSerializer)
+    )
     def get(self, request: Request, name: str) -> Response:
         """The CDN's waiting and recent purges, newest first."""
         rows = registry.find(name).purges.all()
@@ -196,7 +198,7 @@ class BucketCdnView(DataView):
 
 @route("buckets/<str:bucket>/cdn/status")
 class BucketCdnStatusView(DataView):
-    @extend_schema(responses=PurgeBacklogSerializer)
+    @extend_schema(summary="Show a bucket's purge backlog", responses=PurgeBacklogSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The bucket's backlog of purges. Only operators see an error's details."""
         attachment = call(service.get, self.requester, bucket)
@@ -208,13 +210,21 @@ class BucketCdnStatusView(DataView):
 
 @route("buckets/<str:bucket>/cdn/purges")
 class BucketPurgeListView(DataView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(BucketPurgeSerializer))
+    @extend_schema(
+        summary="List a bucket's CDN purges",
+        parameters=[PageQuery],
+        responses=page_of(BucketPurgeSerializer),
+    )
     def get(self, request: Request, bucket: str) -> Response:
         """The bucket's waiting and recent purges, newest first; one for each edge server."""
         rows = Purge.objects.filter(bucket_id=call(service.get, self.requester, bucket).bucket_id)
         return paginate(rows, BucketPurgeSerializer, self.query(PageQuery), "-id")
 
-    @extend_schema(request=NewPurgeSerializer, responses={202: None})
+    @extend_schema(
+        summary="Purge a bucket's objects from its CDN",
+        request=NewPurgeSerializer,
+        responses={202: None},
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Purge keys and prefixes, or the whole bucket if the body names none."""
         call(service.purge, self.requester, bucket, **self.body(NewPurgeSerializer))

@@ -101,7 +101,11 @@ class ClusterStatusQuery(Shape):
 
 @route("cluster/status")
 class ClusterStatusView(ApiView):
-    @extend_schema(parameters=[ClusterStatusQuery], responses=OpenApiTypes.OBJECT)
+    @extend_schema(
+        summary="Show the cluster's status",
+        parameters=[ClusterStatusQuery],
+        responses=OpenApiTypes.OBJECT,
+    )
     def get(self, request: Request) -> Response:
         """Fault tolerance, capacity and health, as in `objstore cluster status --json`."""
         found = status(scan=self.query(ClusterStatusQuery)["scan"])
@@ -185,13 +189,13 @@ class DriveFenceView(ApiView):
 
 @route("drives/<int:drive_id>/drain")
 class DriveDrainView(ApiView):
-    @extend_schema(request=None, responses={202: JobSerializer})
+    @extend_schema(summary="Drain a drive", request=None, responses={202: JobSerializer})
     def post(self, request: Request, drive_id: int) -> Response:
         """Move all data off the drive."""
         [job] = draining.start([_DRIVES.get(pk=drive_id)], actor=self.identity.actor)
         return Response(JobSerializer(job).data, status=202)
 
-    @extend_schema(responses={204: None})
+    @extend_schema(summary="Stop draining a drive", responses={204: None})
     def delete(self, request: Request, drive_id: int) -> Response:
         """Put the drive back into service."""
         draining.stop([_DRIVES.get(pk=drive_id)], actor=self.identity.actor)
@@ -200,13 +204,13 @@ class DriveDrainView(ApiView):
 
 @route("nodes/<str:node>/drain")
 class NodeDrainView(ApiView):
-    @extend_schema(request=None, responses={202: DrainJobsSerializer})
+    @extend_schema(summary="Drain a node", request=None, responses={202: DrainJobsSerializer})
     def post(self, request: Request, node: str) -> Response:
         """Move all data off the node's drives."""
         jobs = draining.start(draining.drives_of(_NODES.get(name=node)), actor=self.identity.actor)
         return Response({"jobs": [JobSerializer(job).data for job in jobs]}, status=202)
 
-    @extend_schema(responses={204: None})
+    @extend_schema(summary="Stop draining a node", responses={204: None})
     def delete(self, request: Request, node: str) -> Response:
         """Put the node's drives back into service."""
         draining.stop(draining.drives_of(_NODES.get(name=node)), actor=self.identity.actor)
@@ -215,7 +219,7 @@ class NodeDrainView(ApiView):
 
 @route("drives/<int:drive_id>/scrub")
 class DriveScrubView(ApiView):
-    @extend_schema(request=None, responses={202: JobSerializer})
+    @extend_schema(summary="Scrub a drive", request=None, responses={202: JobSerializer})
     def post(self, request: Request, drive_id: int) -> Response:
         """Verify the segments that have a shard on the drive."""
         job = checks.request(f"drive:{_DRIVES.get(pk=drive_id).pk}", actor=self.identity.actor)

@@ -128,6 +128,7 @@ part(
     VersioningSerializer,
     Storage(_read_versioning, _write_versioning),
     "GetBucketVersioning",
+    title="versioning settings",
 )
 part(
     "acl",
@@ -137,6 +138,7 @@ part(
         lambda change, given: change.configure(parse_acl(given)),
     ),
     "GetBucketAcl",
+    title="ACL",
 )
 part(
     "policy",
@@ -149,6 +151,7 @@ part(
     CorsSerializer,
     document(CorsConfiguration, _parse_cors, asdict),
     "GetBucketCors",
+    title="CORS rules",
 )
 part(
     "tags",
@@ -161,12 +164,14 @@ part(
     PublicAccessSerializer,
     document(PublicAccessBlock, lambda given, _: PublicAccessBlock(**given), asdict),
     "GetPublicAccessBlock",
+    title="public access block",
 )
 part(
     "ownership",
     OwnershipSerializer,
     document(OwnershipControls, lambda given, _: OwnershipControls(**given), asdict),
     "GetBucketOwnershipControls",
+    title="object ownership setting",
 )
 # S3 has no action for this: the role decides who may change it.
 part(
@@ -175,12 +180,13 @@ part(
     Storage(_read_storage, _write_storage),
     "HeadBucket",
     change_role=Role.OPERATOR,
+    title="storage policy",
 )
 
 
 @route("buckets/<str:bucket>/policy-status")
 class PolicyStatusView(DataView):
-    @extend_schema(responses=PolicyStatusSerializer)
+    @extend_schema(summary="Check whether a bucket is public", responses=PolicyStatusSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """Whether the bucket's policy or ACL makes it public."""
         shown = call(buckets.get, self.requester, bucket, "GetBucketPolicyStatus")

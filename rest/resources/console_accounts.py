@@ -75,7 +75,11 @@ class ConsoleAccountView(ApiView):
         denials.require(self.identity, account.user, "GetLoginProfile")
         return Response(ConsoleAccountSerializer(account).data)
 
-    @extend_schema(request=ConsoleAccountChangeSerializer, responses=ConsoleAccountSerializer)
+    @extend_schema(
+        summary="Change a console account",
+        request=ConsoleAccountChangeSerializer,
+        responses=ConsoleAccountSerializer,
+    )
     def patch(self, request: Request, account_id: UUID) -> Response:
         """Change the role, the password or the OIDC identity."""
         given = self.body(ConsoleAccountChangeSerializer)

@@ -27,7 +27,7 @@ def _samples() -> list[Sample]:
 
 @route("debug/vars", alias=True)
 class DebugVarsView(ApiView):
-    @extend_schema(responses=OpenApiTypes.OBJECT)
+    @extend_schema(summary="Show this host's versions and metrics", responses=OpenApiTypes.OBJECT)
     def get(self, request: Request) -> Response:
         """Versions, and every counter and gauge of this host."""
         values: dict[str, list[object]] = {}
@@ -46,7 +46,7 @@ class DebugVarsView(ApiView):
 
 @route("debug/performance", alias=True)
 class DebugPerformanceView(ApiView):
-    @extend_schema(responses=OpenApiTypes.OBJECT)
+    @extend_schema(summary="Show this host's load and latency", responses=OpenApiTypes.OBJECT)
     def get(self, request: Request) -> Response:
         """This host's load, and the latency of each S3 operation since counting began."""
         histograms: dict[str, dict[float, float]] = {}

@@ -32,7 +32,7 @@ class DefaultPolicySerializer(Shape):
 
 @route("cluster/default-policy")
 class DefaultPolicyView(ApiView):
-    @extend_schema(responses=DefaultPolicySerializer)
+    @extend_schema(summary="Read the default storage policy", responses=DefaultPolicySerializer)
     def get(self, request: Request) -> Response:
         """The default storage policy, who chose it, and which losses it survives."""
         return Response(default_policy.describe())

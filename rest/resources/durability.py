@@ -95,7 +95,11 @@ class WhatIfQuery(Shape):
 class ObjectShardsView(DataView):
     change_role = Role.TENANT_ADMIN
 
-    @extend_schema(parameters=[ShardsQuery], responses=ObjectShardsSerializer)
+    @extend_schema(
+        summary="List an object's shards",
+        parameters=[ShardsQuery],
+        responses=ObjectShardsSerializer,
+    )
     def get(self, request: Request, bucket: str, key: str) -> Response:
         """Each shard's drive, node, zone and last check."""
         query = self.query(ShardsQuery)
@@ -104,7 +108,7 @@ class ObjectShardsView(DataView):
 
     @extend_schema(parameters=[VersionQuery], request=None, responses={202: ObjectShardsSerializer})
     def post(self, request: Request, bucket: str, key: str) -> Response:
-        """Verify the shards now. Poll until `verifying` is false."""
+        """Verify an object's shards. Poll until `verifying` is false."""
         version = self._version(bucket, key, self.query(VersionQuery).get("versionId"))
         durability_report.verify_version(version, actor=self.identity.actor)
         return Response(durability_report.of_version(version), status=202)
@@ -115,7 +119,7 @@ class ObjectShardsView(DataView):
 
 @route("buckets/<str:bucket>/redundancy")
 class BucketRedundancyView(DataView):
-    @extend_schema(responses=RedundancySerializer)
+    @extend_schema(summary="Show a bucket's redundancy", responses=RedundancySerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The bucket's bytes at each level of redundancy."""
         found = call(buckets.get, self.requester, bucket)
@@ -124,7 +128,7 @@ class BucketRedundancyView(DataView):
 
 @route("cluster/redundancy")
 class ClusterRedundancyView(ApiView):
-    @extend_schema(responses=ClusterRedundancySerializer)
+    @extend_schema(summary="Show the cluster's redundancy", responses=ClusterRedundancySerializer)
     def get(self, request: Request) -> Response:
         """The stored bytes at each level of redundancy, and the journal's tolerance."""
         return Response(exposure.of_store())
@@ -132,7 +136,11 @@ class ClusterRedundancyView(ApiView):
 
 @route("cluster/what-if")
 class WhatIfView(ApiView):
-    @extend_schema(parameters=[WhatIfQuery], responses=WhatIfSerializer)
+    @extend_schema(
+        summary="Simulate the loss of drives, nodes or zones",
+        parameters=[WhatIfQuery],
+        responses=WhatIfSerializer,
+    )
     def get(self, request: Request) -> Response:
         """What would be unreadable without these drives, nodes and zones."""
         query = self.query(WhatIfQuery)

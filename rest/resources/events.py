@@ -109,7 +109,11 @@ def _save(name: str, given: Json, actor: str, *, update: bool) -> Json:
 
 @route("event-targets")
 class EventTargetListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(EventTargetSerializer))
+    @extend_schema(
+        summary="List event targets",
+        parameters=[PageQuery],
+        responses=page_of(EventTargetSerializer),
+    )
     def get(self, request: Request) -> Response:
         """The targets, with their backlog."""
         return paginate(
@@ -118,7 +122,7 @@ class EventTargetListView(ApiView):
 
     @extend_schema(request=NewEventTargetSerializer, responses={201: EventTargetSerializer})
     def post(self, request: Request) -> Response:
-        """Register a target."""
+        """Register an event target."""
         given = self.body(NewEventTargetSerializer)
         return Response(
             _save(given.pop("name"), given, self.identity.actor, update=False), status=201
@@ -127,12 +131,16 @@ class EventTargetListView(ApiView):
 
 @route("event-targets/<str:name>")
 class EventTargetView(ApiView):
-    @extend_schema(responses=EventTargetSerializer)
+    @extend_schema(summary="Describe an event target", responses=EventTargetSerializer)
     def get(self, request: Request, name: str) -> Response:
         """One target, with its backlog."""
         return Response(delivery.status(targets.find(name)))
 
-    @extend_schema(request=DestinationSerializer, responses=EventTargetSerializer)
+    @extend_schema(
+        summary="Redefine an event target",
+        request=DestinationSerializer,
+        responses=EventTargetSerializer,
+    )
     def put(self, request: Request, name: str) -> Response:
         """Redefine a target. It keeps its queue, and its tenant, format, secret and token
         unless they are given."""
@@ -142,7 +150,7 @@ class EventTargetView(ApiView):
 
     @extend_schema(parameters=[RemoveTargetQuery], responses={204: None})
     def delete(self, request: Request, name: str) -> Response:
-        """Remove a target. `force` is needed while it has rules or undelivered events."""
+        """Remove an event target. `force` is needed while it has rules or undelivered events."""
         targets.remove(name, **self.query(RemoveTargetQuery), actor=self.identity.actor)
         return Response(status=204)
 
@@ -158,7 +166,11 @@ class EventTargetTestView(ApiView):
 
 @route("event-targets/<str:name>/failing")
 class FailingEventListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(DeadLetterSerializer))
+    @extend_schema(
+        summary="List an event target's failing events",
+        parameters=[PageQuery],
+        responses=page_of(DeadLetterSerializer),
+    )
     def get(self, request: Request, name: str) -> Response:
         """The events that are being retried. Each holds back the later ones of its key."""
         events = delivery.failing(targets.find(name))
@@ -167,7 +179,11 @@ class FailingEventListView(ApiView):
 
 @route("event-targets/<str:name>/dead-letters")
 class DeadLetterListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(DeadLetterSerializer))
+    @extend_schema(
+        summary="List an event target's dead letters",
+        parameters=[PageQuery],
+        responses=page_of(DeadLetterSerializer),
+    )
     def get(self, request: Request, name: str) -> Response:
         """The events that were given up."""
         dead = targets.find(name).delivery_set.filter(dead=True)
@@ -175,7 +191,7 @@ class DeadLetterListView(ApiView):
 
     @extend_schema(responses={200: EventCountSerializer})
     def delete(self, request: Request, name: str) -> Response:
-        """Discard them."""
+        """Discard an event target's dead letters."""
         events = targets.find(name).delivery_set.all()
         return Response({"events": delivery.discard(events, name, self.identity.actor)})
 
@@ -191,7 +207,9 @@ class DeadLetterRetryView(ApiView):
 
 @route("buckets/<str:bucket>/events")
 class BucketEventListView(DataView):
-    @extend_schema(parameters=[PageQuery], responses=EventPageSerializer)
+    @extend_schema(
+        summary="Replay a bucket's events", parameters=[PageQuery], responses=EventPageSerializer
+    )
     def get(self, request: Request, bucket: str) -> Response:
         """Replay events from a cursor, from `now`, or from the oldest that is kept."""
         return Response(asdict(call(replay.read, self.requester, bucket, **self.query(PageQuery))))
@@ -216,4 +234,5 @@ part(
     NotificationsSerializer,
     Storage(_read_rules, _write_rules, lambda change: _write_rules(change, {"rules": []})),
     "GetBucketNotificationConfiguration",
+    title="notification rules",
 )

@@ -41,7 +41,11 @@ class ExplainView(DataView):
     role = Role.TENANT_ADMIN
     reading_methods = ("POST", "OPTIONS")
 
-    @extend_schema(request=ExplainSerializer, responses=DecisionSerializer)
+    @extend_schema(
+        summary="Explain why an action is allowed or denied",
+        request=ExplainSerializer,
+        responses=DecisionSerializer,
+    )
     def post(self, request: Request) -> Response:
         """Decide an action for a user, or for an anonymous request, without performing it."""
         given = self.body(ExplainSerializer)

@@ -28,7 +28,9 @@ class FeedCursorSerializer(Shape):
 
 @route("feed-cursors")
 class FeedCursorListView(ApiView):
-    @extend_schema(responses=page_of(FeedCursorSerializer))
+    @extend_schema(
+        summary="List the consumers of the change feed", responses=page_of(FeedCursorSerializer)
+    )
     def get(self, request: Request) -> Response:
         """All consumers, with their state and lag."""
         consumers = [asdict(consumer) for consumer in feed_status.consumers()]

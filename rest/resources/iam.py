@@ -176,7 +176,11 @@ def _resource(
         def get(self, request: Request, **_: UUID) -> Response:
             return Response(shown(self.described()).data)
 
-        @extend_schema(request=changed, responses=shown, description="Replace the given fields.")
+        @extend_schema(
+            request=changed,
+            responses=shown,
+            description=f"Change the {label}. Each given field replaces the stored one.",
+        )
         def patch(self, request: Request, **_: UUID) -> Response:
             entity = self.described()
             actor = iam.actor_for(self.identity, entity.tenant)
@@ -260,7 +264,7 @@ class IamSessionListView(_IamView):
 
 @route("iam/sessions/<str:session_id>")
 class IamSessionView(_IamView):
-    @extend_schema(responses={204: None})
+    @extend_schema(summary="Revoke a temporary session", responses={204: None})
     def delete(self, request: Request, session_id: str) -> Response:
         """Revoke temporary credentials, and those that were obtained with them."""
         session = iam.current_sessions(self.identity.tenants()).get(pk=session_id)

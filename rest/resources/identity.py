@@ -25,7 +25,7 @@ class IdentitySerializer(Shape):
 
 @route("me")
 class IdentityView(DataView):
-    @extend_schema(responses=IdentitySerializer)
+    @extend_schema(summary="Describe the caller", responses=IdentitySerializer)
     def get(self, request: Request) -> Response:
         """The caller's role, limits, and the user that it acts as."""
         user, token = self.identity.acting_user(self.chosen_tenant), self.identity.token

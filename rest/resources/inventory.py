@@ -80,14 +80,14 @@ class BucketInventoryView(DataView):
         request=InventorySerializer, responses=InventorySerializer, parameters=CONDITIONS
     )
     def put(self, request: Request, bucket: str) -> Response:
-        """Replace them. A new or changed report is written at once."""
+        """Replace a bucket's inventory reports. A new or changed report is written at once."""
         reports = [Report.from_json(one) for one in self.body(InventorySerializer)["reports"]]
         self._replace(bucket, reports)
         return response_with_etag(_shown(reports))
 
     @extend_schema(responses={204: None}, parameters=CONDITIONS)
     def delete(self, request: Request, bucket: str) -> Response:
-        """Remove them all. The files of earlier reports stay."""
+        """Remove a bucket's inventory configurations. The files of earlier reports stay."""
         self._replace(bucket, [])
         return Response(status=204)
 
@@ -100,7 +100,10 @@ class BucketInventoryView(DataView):
 
 @route("buckets/<str:bucket>/inventory/status")
 class InventoryStatusView(DataView):
-    @extend_schema(responses=page_of(InventoryStatusSerializer))
+    @extend_schema(
+        summary="Show the status of a bucket's inventory reports",
+        responses=page_of(InventoryStatusSerializer),
+    )
     def get(self, request: Request, bucket: str) -> Response:
         """The last run of each report."""
         page = {"results": call(service.list_reports, self.requester, bucket), "next_cursor": None}
@@ -109,7 +112,9 @@ class InventoryStatusView(DataView):
 
 @route("buckets/<str:bucket>/inventory/run")
 class InventoryRunView(DataView):
-    @extend_schema(request=InventoryRunSerializer, responses={202: None})
+    @extend_schema(
+        summary="Run an inventory report now", request=InventoryRunSerializer, responses={202: None}
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Queue a report now, besides its schedule."""
         call(service.run_now, self.requester, bucket, self.body(InventoryRunSerializer)["id"])
@@ -118,7 +123,11 @@ class InventoryRunView(DataView):
 
 @route("buckets/<str:bucket>/inventory-sources")
 class InventorySourcesView(DataView):
-    @extend_schema(request=InventorySourceSerializer, responses={204: None})
+    @extend_schema(
+        summary="Accept inventory reports from another bucket",
+        request=InventorySourceSerializer,
+        responses={204: None},
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Add a statement to this bucket's policy that accepts another bucket's report."""
         given = self.body(InventorySourceSerializer)

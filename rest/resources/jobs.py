@@ -102,7 +102,7 @@ class JobListView(ApiView):
 
 @route("jobs/<uuid:job_id>")
 class JobView(ApiView):
-    @extend_schema(responses=JobSerializer)
+    @extend_schema(summary="Describe a job", responses=JobSerializer)
     def get(self, request: Request, job_id: UUID) -> Response:
         """A job's state and progress."""
         return Response(_job(job_id))
@@ -126,7 +126,7 @@ class JobActionView(ApiView):
 
 @route("job-types")
 class JobTypeListView(ApiView):
-    @extend_schema(responses=page_of(JobTypeSerializer))
+    @extend_schema(summary="List job types", responses=page_of(JobTypeSerializer))
     def get(self, request: Request) -> Response:
         """All job types, with their schedule and backlog."""
         return Response({"results": _job_types(*FAMILIES), "next_cursor": None})
@@ -155,7 +155,7 @@ class JobTypeView(ApiView):
 
 @route("job-types/<str:job_type>/run")
 class JobTypeRunView(ApiView):
-    @extend_schema(request=None, responses={202: JobSerializer})
+    @extend_schema(summary="Run a job type now", request=None, responses={202: JobSerializer})
     def post(self, request: Request, job_type: str) -> Response:
         """Start a full pass now."""
         return Response(JobSerializer(passes.start(job_type, self.identity.actor)).data, status=202)

@@ -59,12 +59,12 @@ class _KeyView(ApiView):
 class KmsKeyListView(_KeyView):
     @extend_schema(parameters=[PageQuery], responses=page_of(KmsKeySerializer))
     def get(self, request: Request) -> Response:
-        """List the keys by name."""
+        """List KMS keys."""
         return paginate(self.keys(), KmsKeySerializer, self.query(PageQuery), "name")
 
     @extend_schema(request=NewKmsKeySerializer, responses={201: KmsKeySerializer})
     def post(self, request: Request) -> Response:
-        """Create a key."""
+        """Create a KMS key."""
         given = self.body(NewKmsKeySerializer)
         key = control.create(
             given["name"],
@@ -79,7 +79,7 @@ class KmsKeyListView(_KeyView):
 class KmsKeyView(_KeyView):
     @extend_schema(responses=KmsKeySerializer)
     def get(self, request: Request, name: str) -> Response:
-        """Describe a key."""
+        """Describe a KMS key."""
         key = control.find(name)
         if not self.keys().filter(id=key.id).exists():
             raise NoSuchEntity(f"There is no key {name!r}.")
@@ -87,7 +87,7 @@ class KmsKeyView(_KeyView):
 
     @extend_schema(request=KmsKeyChangeSerializer, responses=KmsKeySerializer)
     def patch(self, request: Request, name: str) -> Response:
-        """Enable or disable a key. Objects under a disabled key cannot be read or written."""
+        """Enable or disable a KMS key. Objects under a disabled key cannot be read or written."""
         enabled = self.body(KmsKeyChangeSerializer)["enabled"]
         key = control.set_enabled(name, enabled, actor=self.identity.actor)
         return Response(KmsKeySerializer(key).data)
@@ -95,7 +95,9 @@ class KmsKeyView(_KeyView):
 
 @route("kms-keys/<str:name>/rotate")
 class KmsKeyRotateView(ApiView):
-    @extend_schema(request=KmsRotationSerializer, responses=KmsKeySerializer)
+    @extend_schema(
+        summary="Rotate a KMS key", request=KmsRotationSerializer, responses=KmsKeySerializer
+    )
     def post(self, request: Request, name: str) -> Response:
         """Add a version, optionally at another provider, and rewrap the data keys in a job."""
         provider = self.body(KmsRotationSerializer).get("provider")

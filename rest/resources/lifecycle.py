@@ -120,12 +120,17 @@ part(
         lambda lifecycle: LifecycleSerializer(lifecycle).data,
     ),
     "GetBucketLifecycleConfiguration",
+    title="lifecycle rules",
 )
 
 
 @route("buckets/<str:bucket>/lifecycle/dry-run")
 class LifecycleDryRunView(DataView):
-    @extend_schema(request=DryRunSerializer, responses=DryRunResultSerializer)
+    @extend_schema(
+        summary="Preview lifecycle rules and version limits",
+        request=DryRunSerializer,
+        responses=DryRunResultSerializer,
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """What the given rules and limits, or else the saved ones, would touch. Saves nothing."""
         view = call(authorized_bucket, self.requester, bucket)

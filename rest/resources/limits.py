@@ -46,14 +46,14 @@ class TenantLimitsView(ApiView):
     role = Role.TENANT_ADMIN
     change_role = Role.OPERATOR
 
-    @extend_schema(responses=LimitsSerializer)
+    @extend_schema(summary="Read a tenant's quotas and rate limit", responses=LimitsSerializer)
     def get(self, request: Request, tenant: str) -> Response:
         """A tenant's limits, and the usage that counts against its quotas."""
         return Response(limits.describe(self.identity.acting_user(tenant).tenant))
 
     @extend_schema(request=LimitsSerializer, responses=LimitsSerializer)
     def patch(self, request: Request, tenant: str) -> Response:
-        """Change the given limits. For operators."""
+        """Change a tenant's quotas and rate limit. For operators."""
         row = self.identity.acting_user(tenant).tenant
         limits.set_for_tenant(row, self.body(LimitsSerializer), self.identity.actor)
         return Response(limits.describe(row))
@@ -64,7 +64,7 @@ class BucketLimitsView(DataView):
     change_role = Role.TENANT_ADMIN
     unlimited_methods = ("GET", "PATCH")
 
-    @extend_schema(responses=LimitsSerializer)
+    @extend_schema(summary="Read a bucket's quotas and rate limit", responses=LimitsSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The limits and usage of a bucket that the caller may list."""
         found = call(buckets.get, self.requester, bucket)
@@ -72,7 +72,7 @@ class BucketLimitsView(DataView):
 
     @extend_schema(request=LimitsSerializer, responses=LimitsSerializer)
     def patch(self, request: Request, bucket: str) -> Response:
-        """Change the given limits. For the owner's admins and operators."""
+        """Change a bucket's quotas and rate limit. For the owner's admins and operators."""
         row = Bucket.objects.filter(name=bucket, tenant__in=self.identity.tenants()).first()
         if row is None:
             raise NoSuchBucket(bucket_name=bucket)
@@ -85,7 +85,7 @@ class AccessKeyLimitsView(ApiView):
     role = Role.TENANT_USER
     change_role = Role.TENANT_ADMIN
 
-    @extend_schema(responses=RateLimitSerializer)
+    @extend_schema(summary="Read an access key's rate limit", responses=RateLimitSerializer)
     def get(self, request: Request, access_key: str) -> Response:
         """An access key's rate limit."""
         key = self.identity.keys().get(pk=access_key)
@@ -94,7 +94,7 @@ class AccessKeyLimitsView(ApiView):
 
     @extend_schema(request=RateLimitSerializer, responses=RateLimitSerializer)
     def patch(self, request: Request, access_key: str) -> Response:
-        """Change the rate limit. For admins."""
+        """Change an access key's rate limit. For admins."""
         key = self.identity.keys().get(pk=access_key)
         denials.require(self.identity, key.user, "UpdateAccessKey")
         limits.set_for_key(key, self.body(RateLimitSerializer), self.identity.actor)

@@ -117,7 +117,7 @@ class MoveSerializer(Shape):
 
 @route("namespace")
 class NamespaceView(ApiView):
-    @extend_schema(responses=NamespaceSerializer)
+    @extend_schema(summary="Describe the namespace and its cells", responses=NamespaceSerializer)
     def get(self, request: Request) -> Response:
         """The cells, with their health and fill, as this cell knows them."""
         return Response(NamespaceSerializer(status.describe()).data)
@@ -134,7 +134,11 @@ class NamespacePromoteView(ApiView):
 
 @route("namespace/buckets")
 class NamespaceBucketListView(ApiView):
-    @extend_schema(parameters=[HomeQuery], responses=page_of(HomeSerializer))
+    @extend_schema(
+        summary="List the buckets of all cells",
+        parameters=[HomeQuery],
+        responses=page_of(HomeSerializer),
+    )
     def get(self, request: Request) -> Response:
         """The home of each bucket, for all tenants."""
         membership.require()
@@ -162,7 +166,7 @@ class CellView(ApiView):
 
 @route("namespace/cells/<str:cell>/failover")
 class CellFailoverView(ApiView):
-    @extend_schema(request=None, responses=FailoverSerializer)
+    @extend_schema(summary="Fail over a cell's buckets", request=None, responses=FailoverSerializer)
     def post(self, request: Request, cell: str) -> Response:
         """Make the standbys of the cell's buckets their homes."""
         self.body(Shape)
@@ -171,7 +175,9 @@ class CellFailoverView(ApiView):
 
 @route("namespace/cells/<str:cell>/failback")
 class CellFailbackView(ApiView):
-    @extend_schema(request=None, responses=page_of(FailbackSerializer))
+    @extend_schema(
+        summary="Fail back a cell's buckets", request=None, responses=page_of(FailbackSerializer)
+    )
     def post(self, request: Request, cell: str) -> Response:
         """Start moving back the buckets that failed over from the cell."""
         self.body(Shape)
@@ -182,7 +188,7 @@ class CellFailbackView(ApiView):
 
 @route("buckets/<str:bucket>/placement")
 class BucketPlacementView(DataView):
-    @extend_schema(responses=PlacementSerializer)
+    @extend_schema(summary="Show which cells hold a bucket", responses=PlacementSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The home and the standby of a bucket that the caller may list."""
         call(buckets.get, self.requester, bucket)

@@ -116,6 +116,7 @@ class ObjectView(VersionedView):
         return transfers.Download(reading, status=status, headers=headers)
 
     @extend_schema(
+        summary="Upload an object",
         parameters=_headers("content-md5", *PUT_OPTIONS),
         request={"application/octet-stream": bytes},
         responses=StoredObjectSerializer,

@@ -45,7 +45,11 @@ def s3_endpoint(request: Request) -> str:
 
 @route("presign", alias=True)
 class PresignView(DataView):
-    @extend_schema(request=PresignSerializer, responses=PresignedUrlSerializer)
+    @extend_schema(
+        summary="Create a presigned URL",
+        request=PresignSerializer,
+        responses=PresignedUrlSerializer,
+    )
     def post(self, request: Request) -> Response:
         """Make a URL for one operation on one object. It ends with the caller's own access."""
         given = self.body(PresignSerializer)

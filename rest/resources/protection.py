@@ -77,12 +77,14 @@ part(
     EncryptionSerializer,
     document(BucketEncryption, lambda given, _: BucketEncryption(**given), asdict),
     "GetBucketEncryption",
+    title="default encryption",
 )
 part(
     "object-lock",
     ObjectLockSerializer,
     Storage(_read_lock, _write_lock),
     "GetObjectLockConfiguration",
+    title="object lock configuration",
 )
 
 

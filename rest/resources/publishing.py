@@ -73,6 +73,7 @@ part(
     WebsiteSerializer,
     document(Website, _parse_website, asdict),
     "GetBucketWebsite",
+    title="website configuration",
 )
 part(
     "logging",
@@ -83,12 +84,17 @@ part(
         lambda change: _write_logging(change, None),
     ),
     "GetBucketLogging",
+    title="access log configuration",
 )
 
 
 @route("buckets/<str:bucket>/log-sources")
 class LogSourcesView(DataView):
-    @extend_schema(request=LogSourceSerializer, responses={204: None})
+    @extend_schema(
+        summary="Accept access logs from another bucket",
+        request=LogSourceSerializer,
+        responses={204: None},
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Add a statement to this bucket's policy that accepts another bucket's access log."""
         given = self.body(LogSourceSerializer)

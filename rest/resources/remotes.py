@@ -105,7 +105,7 @@ def _saved(remote: Remote) -> Json:
 class RemoteListView(ApiView):
     @extend_schema(parameters=[PageQuery], responses=page_of(RemoteSerializer))
     def get(self, request: Request) -> Response:
-        """The remotes."""
+        """List remotes."""
         return paginate(Remote.objects.all(), RemoteSerializer, self.query(PageQuery), "name")
 
     @extend_schema(request=RemoteSerializer, responses={201: RemoteSerializer})
@@ -119,7 +119,7 @@ class RemoteListView(ApiView):
 class RemoteView(ApiView):
     @extend_schema(responses=RemoteSerializer)
     def get(self, request: Request, name: str) -> Response:
-        """One remote."""
+        """Describe a remote."""
         return Response(remotes.describe(remotes.find(name)))
 
     @extend_schema(request=RemoteChangeSerializer, responses=RemoteSerializer)
@@ -139,7 +139,9 @@ class RemoteView(ApiView):
 
 @route("imports")
 class ImportListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(ImportSerializer))
+    @extend_schema(
+        summary="List imports", parameters=[PageQuery], responses=page_of(ImportSerializer)
+    )
     def get(self, request: Request) -> Response:
         """The imports with their progress and report, newest first."""
         return paginate(Import.objects.all(), ImportSerializer, self.query(PageQuery), "-pk")

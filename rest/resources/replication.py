@@ -121,7 +121,9 @@ class BucketReplicationView(DataView):
 
 @route("replication-links")
 class LinkListView(ApiView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(LinkSerializer))
+    @extend_schema(
+        summary="List replication links", parameters=[PageQuery], responses=page_of(LinkSerializer)
+    )
     def get(self, request: Request) -> Response:
         """The lag of every bucket's destinations."""
         return paginate(links.all_links(), LinkSerializer, self.query(PageQuery))
@@ -129,7 +131,11 @@ class LinkListView(ApiView):
 
 @route("buckets/<str:bucket>/replication/status")
 class ReplicationStatusView(DataView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(LinkSerializer))
+    @extend_schema(
+        summary="Show a bucket's replication status",
+        parameters=[PageQuery],
+        responses=page_of(LinkSerializer),
+    )
     def get(self, request: Request, bucket: str) -> Response:
         """The lag and the last comparison of each destination."""
         return paginate(
@@ -141,7 +147,11 @@ class ReplicationStatusView(DataView):
 
 @route("buckets/<str:bucket>/replication/failures")
 class ReplicationFailureListView(DataView):
-    @extend_schema(parameters=[PageQuery], responses=page_of(FailedTransferSerializer))
+    @extend_schema(
+        summary="List a bucket's replication failures",
+        parameters=[PageQuery],
+        responses=page_of(FailedTransferSerializer),
+    )
     def get(self, request: Request, bucket: str) -> Response:
         """The changes that a destination has refused or not answered. They are retried."""
         failing = links.failures(call(bucket_links.of_bucket, self.requester, bucket))

@@ -65,7 +65,11 @@ class SearchMatchSerializer(Shape):
 
 @route("buckets/<str:bucket>/search")
 class SearchView(DataView):
-    @extend_schema(parameters=[SearchQuery], responses=page_of(SearchMatchSerializer))
+    @extend_schema(
+        summary="Search a bucket's objects",
+        parameters=[SearchQuery],
+        responses=page_of(SearchMatchSerializer),
+    )
     def get(self, request: Request, bucket: str) -> Response:
         """Find current objects. A page may be short or empty and still have a `next_cursor`."""
         given = self.query(SearchQuery)

@@ -78,7 +78,11 @@ class StorageClassListView(ApiView):
         results = StorageClassSerializer(control.listing(), many=True).data
         return Response({"results": results, "next_cursor": None})
 
-    @extend_schema(request=StorageClassSerializer, responses={201: StorageClassSerializer})
+    @extend_schema(
+        summary="Create a storage class",
+        request=StorageClassSerializer,
+        responses={201: StorageClassSerializer},
+    )
     def post(self, request: Request) -> Response:
         """Map a class to a storage policy or a remote backend."""
         row = control.add(**self.body(StorageClassSerializer), actor=self.identity.actor)
@@ -89,21 +93,25 @@ class StorageClassListView(ApiView):
 class StorageClassView(ApiView):
     @extend_schema(request=StorageClassChangeSerializer, responses=StorageClassSerializer)
     def patch(self, request: Request, name: str) -> Response:
-        """Change a class. Options are replaced as a whole."""
+        """Change a storage class. Options are replaced as a whole."""
         given = self.body(StorageClassChangeSerializer)
         row = control.update(name, **given, actor=self.identity.actor)
         return Response(StorageClassSerializer(row).data)
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, name: str) -> Response:
-        """Remove an unused class."""
+        """Remove an unused storage class."""
         control.remove(name, actor=self.identity.actor)
         return Response(status=204)
 
 
 @route("tier-problems")
 class TierProblemListView(ApiView):
-    @extend_schema(parameters=[TierProblemQuery], responses=page_of(TierProblemSerializer))
+    @extend_schema(
+        summary="List problems with remote tiers",
+        parameters=[TierProblemQuery],
+        responses=page_of(TierProblemSerializer),
+    )
     def get(self, request: Request) -> Response:
         """List the first damaged remote copies, failed moves and copies that cannot be deleted."""
         found = report.problems(**self.query(TierProblemQuery))
@@ -113,7 +121,11 @@ class TierProblemListView(ApiView):
 
 @route("buckets/<str:bucket>/archive/restore")
 class ArchiveRestoreView(DataView):
-    @extend_schema(request=ArchiveRestoreSerializer, responses={200: None, 202: None})
+    @extend_schema(
+        summary="Restore an archived object",
+        request=ArchiveRestoreSerializer,
+        responses={200: None, 202: None},
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Make an archived object readable (202), or change when its restore expires (200)."""
         given = self.body(ArchiveRestoreSerializer)
@@ -124,7 +136,11 @@ class ArchiveRestoreView(DataView):
 
 @route("buckets/<str:bucket>/reencode")
 class ReencodeView(ApiView):
-    @extend_schema(request=ReencodeSerializer, responses={202: ReencodeJobSerializer})
+    @extend_schema(
+        summary="Re-encode a bucket's objects",
+        request=ReencodeSerializer,
+        responses={202: ReencodeJobSerializer},
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Rewrite existing versions under the bucket's storage policy, or under a new one."""
         job = control.reencode(bucket, **self.body(ReencodeSerializer), actor=self.identity.actor)
@@ -133,7 +149,7 @@ class ReencodeView(ApiView):
 
 @route("tenants/<str:tenant>/drive-group")
 class TenantPinView(ApiView):
-    @extend_schema(responses=TenantPinSerializer)
+    @extend_schema(summary="Read a tenant's drive group", responses=TenantPinSerializer)
     def get(self, request: Request, tenant: str) -> Response:
         """The drive group that the tenant is pinned to."""
         row = self.identity.acting_user(tenant).tenant

@@ -57,7 +57,11 @@ class _TrafficView(ApiView):
 
 @route("usage/daily")
 class DailyTrafficListView(_TrafficView):
-    @extend_schema(parameters=[TrafficQuery], responses=page_of(DailyTrafficSerializer))
+    @extend_schema(
+        summary="List daily traffic",
+        parameters=[TrafficQuery],
+        responses=page_of(DailyTrafficSerializer),
+    )
     def get(self, request: Request) -> Response:
         """Requests and bytes by day, oldest first. Operators see those of all tenants."""
         query = self.query(TrafficQuery)
@@ -72,7 +76,11 @@ class DailyTrafficListView(_TrafficView):
 
 @route("usage/daily.csv")
 class DailyTrafficExportView(_TrafficView):
-    @extend_schema(parameters=[TrafficFilter], responses={(200, "text/csv"): str})
+    @extend_schema(
+        summary="Export daily traffic as CSV",
+        parameters=[TrafficFilter],
+        responses={(200, "text/csv"): str},
+    )
     def get(self, request: Request) -> StreamingHttpResponse:
         """The same rows as one CSV file."""
         return StreamingHttpResponse(

@@ -124,7 +124,9 @@ class UploadView(DataView):
 class UploadPartView(DataView):
     streams_body = True
 
-    @extend_schema(request={"application/octet-stream": bytes}, responses={204: None})
+    @extend_schema(
+        summary="Upload a part", request={"application/octet-stream": bytes}, responses={204: None}
+    )
     def put(self, request: Request, upload_id: str, part_number: int) -> HttpResponse:
         """Store a part through the console port, instead of its presigned URL."""
         sent = transfers.headers_of(request)
@@ -144,7 +146,9 @@ class UploadPartView(DataView):
 
 @route("uploads/<str:upload_id>/resume")
 class UploadResumeView(DataView):
-    @extend_schema(request=ResumeUploadSerializer, responses=UploadUrlsSerializer)
+    @extend_schema(
+        summary="Resume an upload", request=ResumeUploadSerializer, responses=UploadUrlsSerializer
+    )
     def post(self, request: Request, upload_id: str) -> Response:
         """Get new URLs for the missing parts."""
         upload = call(
@@ -159,7 +163,7 @@ class UploadResumeView(DataView):
 
 @route("uploads/<str:upload_id>/complete")
 class UploadCompleteView(DataView):
-    @extend_schema(request=None, responses=CompletedUploadSerializer)
+    @extend_schema(summary="Complete an upload", request=None, responses=CompletedUploadSerializer)
     def post(self, request: Request, upload_id: str) -> Response:
         """Create the object from its parts. Safe to repeat."""
         self.body(Shape)

@@ -41,7 +41,11 @@ class BucketUsageSerializer(UsageSerializer):
 class UsageListView(ApiView):
     role = Role.TENANT_ADMIN
 
-    @extend_schema(parameters=[TenantQuery], responses=page_of(BucketUsageSerializer))
+    @extend_schema(
+        summary="List usage by bucket",
+        parameters=[TenantQuery],
+        responses=page_of(BucketUsageSerializer),
+    )
     def get(self, request: Request) -> Response:
         """The usage of each bucket. Operators see those of all tenants."""
         query = self.query(TenantQuery)
@@ -58,7 +62,7 @@ class UsageListView(ApiView):
 class TenantUsageView(ApiView):
     role = Role.TENANT_ADMIN
 
-    @extend_schema(responses=UsageSerializer)
+    @extend_schema(summary="Show a tenant's usage", responses=UsageSerializer)
     def get(self, request: Request, tenant: str) -> Response:
         """The total of a tenant's buckets."""
         tenant_id = self.identity.acting_user(tenant).tenant_id
@@ -67,7 +71,7 @@ class TenantUsageView(ApiView):
 
 @route("buckets/<str:bucket>/usage")
 class BucketUsageView(DataView):
-    @extend_schema(responses=UsageSerializer)
+    @extend_schema(summary="Show a bucket's usage", responses=UsageSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """The usage of a bucket that the caller may list."""
         found = call(buckets.get, self.requester, bucket)

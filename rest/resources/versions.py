@@ -99,7 +99,11 @@ class VersionStatisticsView(DataView):
 
 @route("buckets/<str:bucket>/versions/restore")
 class VersionRestoreView(DataView):
-    @extend_schema(request=RestoreVersionSerializer, responses=RestoredVersionSerializer)
+    @extend_schema(
+        summary="Restore an earlier version",
+        request=RestoreVersionSerializer,
+        responses=RestoredVersionSerializer,
+    )
     def post(self, request: Request, bucket: str) -> Response:
         """Make a copy of an earlier version the current one."""
         self.query(Shape)
