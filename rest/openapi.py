@@ -1,9 +1,10 @@
-"""What the OpenAPI document says about every operation: its id, role, errors and security."""
+"""What OpenAPI says about every operation: its id, summary, role, errors and security."""
 
 # mypy: allow-untyped-calls
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from drf_spectacular.authentication import SessionScheme
@@ -13,6 +14,7 @@ from drf_spectacular.utils import OpenApiParameter
 from rest_framework import serializers
 
 from rest.problems import MEDIA_TYPE
+from rest.reference.sections import section_of
 from rest.serializers import Shape
 
 _TENANT = OpenApiParameter(
@@ -56,7 +58,13 @@ class Schema(AutoSchema):
         return f"{self.method.lower()}_{self.view.resource_name()}"
 
     def get_tags(self) -> list[str]:
-        return [type(self.view).__module__.rpartition(".")[2].replace("_", " ")]
+        module = type(self.view).__module__.rpartition(".")[2]
+        return [section_of(module, self.view.resource_name())]
+
+    def get_summary(self) -> str:
+        """The description's first sentence, unless `@extend_schema` gives a summary."""
+        sentence = re.split(r"\.(?:\s|$)|\n\n", self.get_description(), maxsplit=1)[0]
+        return " ".join(sentence.split())
 
     def get_description(self) -> str:  # type: ignore[override]
         role = self.view.role_for(self.method)

@@ -9,11 +9,13 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import path, re_path
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.gzip import gzip_page
+from django.views.decorators.http import conditional_page
 from django.views.generic import RedirectView
-from drf_spectacular.views import SpectacularAPIView, SpectacularSwaggerSplitView
+from drf_spectacular.views import SpectacularSwaggerSplitView
 
 from rest import resources
 from rest.problems import problem
+from rest.reference.document import DocumentView
 from rest.router import PREFIX, ROUTES
 
 for _module in iter_modules(resources.__path__, f"{resources.__name__}."):
@@ -26,7 +28,7 @@ def _not_found(request: HttpRequest) -> HttpResponse:
 
 
 documented = [route.canonical() for route in ROUTES]
-_schema = gzip_page(SpectacularAPIView.as_view(patterns=documented))
+_schema = gzip_page(conditional_page(DocumentView.as_view()))
 
 urlpatterns = [
     *documented,

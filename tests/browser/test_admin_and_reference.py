@@ -26,9 +26,11 @@ def test_the_admins_lists_forms_and_widgets_work(page):
 
 def test_the_api_reference_sends_a_request(page):
     open_protected(page, "/api/v1/docs/")
-    operation = page.locator("#operations-access_keys-get_access_key_list")
+    operation = page.locator("#operations-Access_keys-get_access_key_list")
+    expect(operation).to_contain_text("List access keys")
 
     operation.locator(".opblock-summary-control").click()
+    expect(operation).to_contain_text("AKIAEXAMPLE")
     operation.get_by_role("button", name="Try it out").click()
     operation.get_by_role("button", name="Execute").click()
 
