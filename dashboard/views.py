@@ -17,14 +17,20 @@ from django.forms import BaseForm
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.http.response import HttpResponseBase
 from django.shortcuts import render
+from django.utils import timezone
 from django.utils.http import url_has_allowed_host_and_scheme
 from django.views import View
 from django_htmx.http import HttpResponseClientRedirect
 from rest_framework.exceptions import APIException
 
-from core.errors import StoreError
+from core.errors import AccessDenied, AccountProblem, StoreError
+from dashboard.local_time import UtcApi, zone_of
+from objects.access.requester import Requester
+from objects.services.reports.capabilities import Capabilities, capabilities
+from objects.values.client import ClientInfo
 from rest import problems
 from rest.in_process import Api
+from rest.views import TLS_VERSION, call
 from tenants.models import Role, Tenant
 from tenants.roles import Identity
 
@@ -35,13 +41,13 @@ EXPECTED_ERRORS = (StoreError, APIException, Http404, ObjectDoesNotExist, DataEr
 _NAVIGATION = (
     ("overview", "Overview", "/ui/", "gauge", Role.TENANT_USER),
     ("buckets", "Buckets", "/ui/buckets/", "database", Role.TENANT_USER),
-    ("jobs", "Jobs", "/ui/jobs/", "list-checks", Role.OPERATOR),
-    ("cluster", "Cluster", "/ui/cluster/", "server", Role.OPERATOR),
-    ("cells", "Cells", "/ui/cells/", "network", Role.OPERATOR),
-    ("tiering", "Tiering", "/ui/tiering/", "layers", Role.OPERATOR),
     ("access", "Access", "/ui/access/", "key-round", Role.TENANT_USER),
     ("encryption", "Encryption", "/ui/encryption/", "lock", Role.TENANT_ADMIN),
-    ("cdns", "CDNs", "/ui/cdns/", "globe", Role.OPERATOR),
+    ("integrations", "Integrations", "/ui/integrations/", "plug", Role.TENANT_ADMIN),
+    ("cluster", "Cluster", "/ui/cluster/", "server", Role.OPERATOR),
+    ("jobs", "Jobs", "/ui/jobs/", "list-checks", Role.OPERATOR),
+    ("tiering", "Tiering", "/ui/tiering/", "layers", Role.OPERATOR),
+    ("cells", "Cells", "/ui/cells/", "network", Role.OPERATOR),
     ("graphql", "GraphQL", "/ui/graphql/", "braces", Role.TENANT_USER),
 )
 
@@ -79,7 +85,8 @@ class PageView(View):
         try:
             self.identity = Identity.of_login(request.user)
             self.identity.require(self.role)
-            return super().dispatch(request, *args, **kwargs)
+            with timezone.override(zone_of(request)):
+                return super().dispatch(request, *args, **kwargs)
         except EXPECTED_ERRORS as error:
             return self.handle_error(error)
 
@@ -105,7 +112,30 @@ class PageView(View):
 
     @cached_property
     def api(self) -> Api:
-        return Api(self.request, self.identity, self.chosen_tenant)
+        return UtcApi(self.request, self.identity, self.chosen_tenant)
+
+    @cached_property
+    def capabilities(self) -> Capabilities:
+        """What the user could do, in the bucket that the URL names if it names one."""
+        sent, meta = self.request.headers, self.request.META
+        client = ClientInfo(
+            peer=meta.get("REMOTE_ADDR", ""),
+            secure=self.request.is_secure(),
+            tls_version=meta.get(TLS_VERSION),
+            auth_type="REST-HEADER",
+            headers={name: sent[name] for name in ("referer", "user-agent") if name in sent},
+        )
+        credential = self.identity.credential(self.chosen_tenant)
+        who = Requester(credential, client, is_operator=self.identity.is_operator)
+        return call(capabilities, who, self.kwargs.get("bucket"))
+
+    @cached_property
+    def bucket_names(self) -> list[str]:
+        """The first 1,000 buckets, for a list to pick from. It is empty if listing is denied."""
+        try:
+            return [row["name"] for row in self.api.get("buckets", limit=1000)["results"]]
+        except (AccessDenied, AccountProblem):
+            return []
 
     @property
     def is_htmx(self) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 from datetime import timedelta
-from importlib.resources import files
 from pathlib import Path
 
 from core.config import config
@@ -37,6 +36,7 @@ INSTALLED_APPS = [
     "drf_spectacular",
     "drf_spectacular_sidecar",
     "bootstrap",
+    "chartkick.django",
     "django_htmx",
     "lucide",
     "objstore_site",
@@ -140,8 +140,6 @@ USE_TZ = True
 
 STATIC_URL = "static/"
 STATIC_ROOT = _config.home / "static"
-# django-unfold is installed only for its build of Chart.js.
-STATICFILES_DIRS = [("chartjs", str(files("unfold") / "static/unfold/js/chart"))]
 
 CSRF_TRUSTED_ORIGINS = [_config.console.url] if _config.console.url else []
 if _config.console.url.startswith("https:"):

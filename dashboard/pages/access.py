@@ -12,6 +12,7 @@ from core.errors import InvalidArgument
 from dashboard import access_forms as forms
 from dashboard import iam_forms as iam
 from dashboard.router import page
+from dashboard.tabs import Tab, tab_rows
 from dashboard.views import PageView
 from tenants.models import Role
 
@@ -54,22 +55,34 @@ COLLECTIONS = (
         "tenants", "Tenants", "tenants", Role.OPERATOR, forms.NewTenantForm, forms.TenantForm
     ),
 )
-_TABS = (
-    *((one.label, one.url, one.role) for one in COLLECTIONS),
-    ("Limits", "/ui/access/limits/", _ADMIN),
-    ("Usage", "/ui/access/usage/", _ADMIN),
-    ("Audit log", "/ui/access/audit/", _ADMIN),
-    ("Failed requests", "/ui/access/failures/", _ADMIN),
-)
+_PAGES = {
+    **{one.label: (one.url, one.role) for one in COLLECTIONS},
+    "Limits": ("/ui/access/limits/", _ADMIN),
+    "Usage": ("/ui/access/usage/", _ADMIN),
+    "Audit log": ("/ui/access/audit/", _ADMIN),
+    "Failed requests": ("/ui/access/failures/", _ADMIN),
+    "Live requests": ("/ui/requests/", _ADMIN),
+}
+_TAB_GROUPS = {
+    "Keys": ("Access keys", "API tokens", "Sessions"),
+    "Identities": ("Users", "Groups", "Roles", "Console accounts", "OIDC"),
+    "Policies": ("Policies",),
+    "Activity": ("Failed requests", "Live requests", "Audit log"),
+    "Tenancy": ("Tenants", "Usage", "Limits"),
+}
 
 
 class AccessView(PageView):
     section = "access"
 
     def show(self, template: str, tab: str, **context: Any) -> HttpResponse:
-        tabs = [(label, url) for label, url, role in _TABS if role in self.identity.roles]
+        urls = {label: url for label, (url, role) in _PAGES.items() if role in self.identity.roles}
+        groups = {
+            group: [Tab(label, urls[label], label == tab) for label in labels if label in urls]
+            for group, labels in _TAB_GROUPS.items()
+        }
         return self.render(
-            f"dashboard/access/{template}.html", {"title": tab, "tabs": tabs, **context}
+            f"dashboard/access/{template}.html", {"title": tab, **tab_rows(groups), **context}
         )
 
 

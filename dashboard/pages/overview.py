@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 from typing import Any
 
-import orjson
 from django.http import HttpRequest, HttpResponse
 
 from activity import capacity, traffic
@@ -14,6 +12,7 @@ from buckets import directory
 from core import clock
 from core.errors import InvalidArgument
 from dashboard import attention
+from dashboard.charts import chart_context
 from dashboard.router import page
 from dashboard.templatetags.durations import duration
 from dashboard.templatetags.ui import number, size
@@ -62,7 +61,7 @@ def _cluster() -> dict[str, Any]:
     samples = capacity.history()
     forecast = capacity.forecast(samples)
     used = [sample.used_bytes for sample in samples]
-    chart = _chart(
+    chart = chart_context(
         [sample.at for sample in samples], "Used capacity", "bytes", size(used[-1]), {"Used": used}
     )
     return {
@@ -114,12 +113,4 @@ def _charts(points: list[traffic.Point], step_s: int) -> list[dict[str, Any]]:
             {"Client (4xx)": rate("client_errors"), "Server (5xx)": rate("server_errors")},
         ),
     )
-    return [_chart([point.at for point in points], *chart) for chart in charts]
-
-
-def _chart(
-    times: list[datetime], title: str, unit: str, summary: str, series: object
-) -> dict[str, str]:
-    """`unit` names a format in charts.js, and `series` maps labels to values."""
-    data = orjson.dumps({"times": times, "unit": unit, "series": series}).decode()
-    return {"title": title, "summary": summary, "data": data}
+    return [chart_context([point.at for point in points], *chart) for chart in charts]

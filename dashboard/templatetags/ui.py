@@ -7,6 +7,7 @@ from functools import lru_cache
 from typing import Any
 
 from django import forms, template
+from django.utils import timezone
 from django.utils.html import format_html
 from lucide.templatetags.lucide import lucide
 
@@ -33,11 +34,11 @@ def number(value: object) -> str:
 
 @register.filter
 def when(value: datetime | str | None) -> str:
-    """A datetime or an ISO 8601 string, shown in UTC."""
+    """A datetime or an ISO 8601 string, shown in the browser's time zone."""
     if not value:
         return "–"
     moment = (datetime.fromisoformat(value) if isinstance(value, str) else value).astimezone(UTC)
-    shown = f"{moment:%Y-%m-%d %H:%M:%S} UTC"
+    shown = f"{timezone.localtime(moment):%Y-%m-%d %H:%M:%S %Z}"
     return format_html('<time datetime="{}">{}</time>', moment.isoformat(), shown)
 
 

@@ -17,27 +17,40 @@ from core.errors import (
     InvalidArgument,
 )
 from core.names import is_bucket_name
+from dashboard.tabs import Tab, tab_rows
 from dashboard.views import PageView
 from rest.configuration import Json
 from tenants.models import Role
 
-TABS = {
-    "objects": "Objects",
-    "settings": "Settings",
-    "protection": "Protection",
-    "acl": "Permissions",
-    "policy": "Policy",
-    "cors": "CORS",
-    "lifecycle": "Lifecycle",
-    "tiering": "Tiering",
-    "replication": "Replication",
-    "notifications": "Notifications",
-    "website": "Website",
-    "cdn": "CDN",
-    "logging": "Logs",
-    "inventory": "Inventory",
-    "connect": "Connect",
+# The label of each page, and the actions of which a user needs one to see its tab.
+TAB_GROUPS = {
+    "Objects": {"objects": ("Objects", "")},
+    "Sharing": {
+        "connect": ("Connect", ""),
+        "policy": ("Policy", "GetBucketPolicy"),
+        "acl": ("Permissions", "GetBucketAcl"),
+        "cors": ("CORS", "GetBucketCORS"),
+        "website": ("Website", "GetBucketWebsite"),
+        "cdn": ("CDN", "GetBucketWebsite"),
+    },
+    "Data": {
+        "lifecycle": ("Lifecycle", "GetLifecycleConfiguration"),
+        "tiering": ("Tiering", "GetIntelligentTieringConfiguration"),
+        "replication": ("Replication", "GetReplicationConfiguration"),
+        "inventory": ("Inventory", "GetInventoryConfiguration"),
+    },
+    "Activity": {
+        "traffic": ("Traffic", ""),
+        "notifications": ("Notifications", "GetBucketNotification"),
+        "logging": ("Logs", "GetBucketLogging"),
+    },
+    "Settings": {
+        "settings": ("General", "GetBucketVersioning GetBucketTagging DeleteBucket"),
+        "protection": ("Protection", "GetEncryptionConfiguration GetBucketObjectLockConfiguration"),
+    },
 }
+TABS = {name: label for pages in TAB_GROUPS.values() for name, (label, _) in pages.items()}
+_ADMIN_TABS = {"traffic"}
 
 
 def folder_of(key: str) -> str:
@@ -90,6 +103,33 @@ class BucketPage(PageView):
         except (AccessDenied, AccountProblem):
             return None
 
+    def may(self, action: str, key: str | None = None) -> bool:
+        """Whether to offer an action on the bucket, on a key, or on anything in a folder."""
+        return self.capabilities.may(action, key)
+
+    @cached_property
+    def is_admin(self) -> bool:
+        """Whether the user administers the tenant that owns the bucket."""
+        bucket = self.capabilities.found.bucket
+        is_own = bucket is not None and bucket.tenant_id == self.tenant.id
+        return is_own and Role.TENANT_ADMIN in self.identity.roles
+
+    def _tabs(self) -> dict[str, list[Tab]]:
+        def is_offered(name: str, actions: str) -> bool:
+            if name in _ADMIN_TABS:
+                return self.is_admin
+            return not actions or any(self.may(f"s3:{one}") for one in actions.split())
+
+        groups = {
+            group: [
+                Tab(label, self.url(name), name == self.tab)
+                for name, (label, actions) in pages.items()
+                if name == self.tab or is_offered(name, actions)
+            ]
+            for group, pages in TAB_GROUPS.items()
+        }
+        return tab_rows(groups)
+
     @cached_property
     def versioning(self) -> Json:
         return self.if_allowed("versioning") or {}
@@ -103,7 +143,7 @@ class BucketPage(PageView):
     def show(self, template: str, **context: Any) -> HttpResponse:
         shared = {
             "bucket": self.bucket,
-            "tabs": [(name, label, self.url(name)) for name, label in TABS.items()],
+            **self._tabs(),
             "title": TABS[self.tab],
             "status": self.if_allowed("policy-status"),
             "usage": self.if_allowed("usage"),

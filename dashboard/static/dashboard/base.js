@@ -1,12 +1,43 @@
 // Behaviour that all pages share, attached by attribute:
 //   data-confirm="Question?"  on a form or its button: ask before submitting
 //   data-open="#dialog", data-close, data-copy="#element", data-toggle-theme  on a button
+//   data-download="#element" with data-filename  on a button: save the element's text
 "use strict";
 {
   // This script blocks rendering so that the first paint has the right theme.
   const root = document.documentElement;
   const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
   root.dataset.bsTheme = localStorage.getItem("theme") ?? preferred;
+
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  document.cookie = `time_zone=${zone}; path=/ui/; max-age=31536000; samesite=lax`;
+
+  // On a phone, base.css stacks the cells of a row, each beside its column's heading.
+  const labelCells = () => {
+    for (const table of document.querySelectorAll("table.table:not(.table-plain)")) {
+      const headings = [...(table.tHead?.rows[0].cells ?? [])];
+      if (headings.length < 3) continue;
+      table.classList.add("stacked");
+      for (const cell of table.querySelectorAll("tbody td:not(:first-child, [colspan])")) {
+        const heading = headings[cell.cellIndex];
+        const label = heading?.querySelector(".visually-hidden") ? "" : heading?.textContent.trim();
+        if (label) cell.dataset.label = label;
+      }
+    }
+  };
+  for (const name of ["DOMContentLoaded", "htmx:afterSwap"]) document.addEventListener(name, labelCells);
+
+  document.addEventListener("DOMContentLoaded", () => {
+    for (const link of document.querySelectorAll(":is(.tabs, .sidebar nav) > [aria-current]")) {
+      link.parentElement.scrollLeft = link.offsetLeft + (link.offsetWidth - innerWidth) / 2;
+    }
+  });
+
+  const download = (button) => {
+    const content = new Blob([document.querySelector(button.dataset.download).textContent], { type: "application/octet-stream" });
+    const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(content), download: button.dataset.filename });
+    link.click();
+  };
 
   const copy = async (button) => {
     const source = document.querySelector(button.dataset.copy);
@@ -25,6 +56,7 @@
     if (button.dataset.open) document.querySelector(button.dataset.open).showModal();
     if ("close" in button.dataset) button.closest("dialog").close();
     if (button.dataset.copy) copy(button);
+    if (button.dataset.download) download(button);
     if ("toggleTheme" in button.dataset) {
       root.dataset.bsTheme = root.dataset.bsTheme === "dark" ? "light" : "dark";
       localStorage.setItem("theme", root.dataset.bsTheme);

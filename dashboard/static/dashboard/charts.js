@@ -8,6 +8,7 @@
   };
   const formats = {
     bytes,
+    count: (value) => value.toLocaleString("en"),
     byteRate: (value) => `${bytes(value)}/s`,
     rate: (value) => `${round(value)}/s`,
     seconds: (value) => (value < 1 ? `${round(value * 1000)} ms` : `${round(value)} s`),
@@ -15,12 +16,16 @@
   const COLORS = ["#6366f1", "#ea580c"];
   const MINUTE = 60_000;
   const DAY = 1440 * MINUTE;
-  const TIME_STEPS = [15 * MINUTE, 60 * MINUTE, DAY / 4, DAY, 7 * DAY];
+  const TIME_STEPS = [15 * MINUTE, 60 * MINUTE, DAY / 4, DAY, 7 * DAY, 21 * DAY];
   const stamp = (time) => new Date(time).toISOString().slice(0, 16).replace("T", " ");
 
   const draw = (element) => {
-    const { unit, series, times: written } = JSON.parse(element.dataset.chart);
-    const times = written.map(Date.parse);
+    const { type, unit, series, times: written } = JSON.parse(element.dataset.chart);
+    const isDaily = type === "bar";
+    // Times are shifted by the present UTC offset, so that ticks fall on round local times.
+    const shift = isDaily ? 0 : -new Date().getTimezoneOffset() * MINUTE;
+    const times = written.map((time) => Date.parse(time) + shift);
+    const localTime = (time) => stamp(time - shift - new Date(time - shift).getTimezoneOffset() * MINUTE);
     const timeStep = TIME_STEPS.find((step) => (times.at(-1) - times[0]) / step <= 6);
     const peak = Math.max(4, ...Object.values(series).flat());
     const style = getComputedStyle(element);
@@ -30,14 +35,14 @@
       label,
       data,
       borderColor: COLORS[index],
-      backgroundColor: `${COLORS[index]}18`,
-      borderWidth: 1.75,
+      backgroundColor: COLORS[index] + (isDaily ? "" : "18"),
+      borderWidth: isDaily ? 0 : 1.75,
       fill: index === 0,
       // A value between two gaps has no line to show it.
       pointRadius: data.map((_, at) => (data[at - 1] == null && data[at + 1] == null ? 2 : 0)),
     }));
     return new Chart(element.querySelector("canvas"), {
-      type: "line",
+      type,
       data: { labels: times, datasets },
       options: {
         animation: false,
@@ -62,6 +67,7 @@
             grid: { color: style.getPropertyValue("--bs-border-color") },
             ticks: {
               maxTicksLimit: 5,
+              precision: isDaily ? 0 : undefined,
               stepSize: unit.startsWith("byte") ? 2 ** Math.ceil(Math.log2(peak / 4)) : undefined,
               callback: formats[unit],
             },
@@ -71,7 +77,7 @@
           legend: { display: datasets.length > 1, position: "bottom", labels: { boxWidth: 12, boxHeight: 1 } },
           tooltip: {
             callbacks: {
-              title: ([item]) => `${stamp(item.parsed.x)} UTC`,
+              title: ([item]) => (isDaily ? written[item.dataIndex] : localTime(item.parsed.x)),
               label: (item) => `${item.dataset.label}: ${formats[unit](item.parsed.y)}`,
             },
           },

@@ -60,12 +60,12 @@ def explain(
     simulated = Found(found.question, caller, found.bucket, found.version, {})
     parameters = Parameters(version_id=version_id)
     who = Requester(None, client)
-    request = authorization.request_for(simulated, who, _operation_of(known), key, parameters)
+    request = authorization.request_for(simulated, who, operation_of(known), key, parameters)
     request.action, request.overrides = known, overrides
     return evaluate(request)
 
 
-def _operation_of(action: str) -> Operation:
+def operation_of(action: str) -> Operation:
     """The usual operation for an action, which decides the condition keys that have a value."""
     for operation in OPERATIONS.values():
         if action in (operation.needs[0].action, operation.needs[0].versioned):

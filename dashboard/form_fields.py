@@ -1,0 +1,72 @@
+"""Form fields and checks that several sections share."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from django import forms
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+
+from core.settings import values
+from tenants.limits import size_text
+
+_GROUPED_DIGITS = re.compile(r"[1-9][0-9]{0,2}(,[0-9]{3})+")
+_MAX_SIZE_BYTES = 1 << 60
+
+
+class SizeField(forms.CharField):
+    """A number of bytes, typed with or without a unit. It is None if left empty."""
+
+    widget = forms.TextInput({"placeholder": "Such as 10 MiB"})
+
+    def __init__(self, *, min_value: int = 0, **options: Any) -> None:
+        super().__init__(max_length=40, **options)
+        self.min_value = min_value
+
+    def prepare_value(self, value: Any) -> Any:
+        return size_text(value) if isinstance(value, int) else value
+
+    def clean(self, value: Any) -> int | None:
+        if not (text := " ".join(super().clean(value).split())):
+            return None
+        try:
+            size = values.size(text.replace(",", "") if _GROUPED_DIGITS.fullmatch(text) else text)
+        except ValueError:
+            raise forms.ValidationError("Enter a size such as 4096, 128 KiB or 1.5 GB.") from None
+        if not self.min_value <= size <= _MAX_SIZE_BYTES:
+            raise forms.ValidationError(f"Enter a size from {size_text(self.min_value)} to 1 EiB.")
+        return size
+
+
+class SuggestingInput(forms.TextInput):
+    """A text input with a list to pick from, for values that the user may be unable to list."""
+
+    def __init__(self, suggestions: list[str]) -> None:
+        super().__init__({"autocomplete": "off"})
+        self.suggestions = suggestions
+
+    def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
+        list_id = f"{attrs['id']}-list"
+        options = format_html_join("", '<option value="{}"></option>', zip(self.suggestions))
+        field = super().render(name, value, {**attrs, "list": list_id}, renderer)
+        return format_html('{}<datalist id="{}">{}</datalist>', field, list_id, options)
+
+
+def require_typed(form: forms.BaseForm, field: str, expected: str) -> bool:
+    """Add an error unless `expected` was typed into the field. Returns whether it was."""
+    if (form.cleaned_data.get(field) or "").strip() == expected.strip():
+        return True
+    form.add_error(field, f"Type {expected} to confirm.")
+    return False
+
+
+def refuse_unused(form: forms.BaseForm, message: str, *fields: str) -> None:
+    """Add an error to each field that the user has filled in, since it would have no effect.
+
+    A value left from the saved settings is accepted, so that a feature can be turned off.
+    """
+    for name in fields:
+        if name in form.changed_data and form.cleaned_data.get(name) not in (None, ""):
+            form.add_error(name, message)
