@@ -31,11 +31,6 @@ def drive_views() -> list[DriveView]:
     return [drive_view(row) for row in statements.rows(DRIVES)]
 
 
-def drives_share_disks() -> bool:
-    disks = [view.disk for view in drive_views() if view.state not in LOST]
-    return len(set(disks)) < len(disks)
-
-
 def current() -> CapacitySample:
     """An unsaved sample. Drives that share a disk count once."""
     disks = {view.disk: view for view in drive_views() if view.state not in LOST}.values()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import timedelta
@@ -27,6 +28,8 @@ from replication.models import Link
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.placement import in_group
+from storage_nodes.cluster.redundancy import LOST
+from storage_nodes.cluster.tolerance import tolerance
 from storage_nodes.models import Drive, Node
 from storage_nodes.policy import policy
 
@@ -56,7 +59,14 @@ def health(forecast: capacity.Forecast | None) -> Health:
     measured = survey.latest()
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
     service = availability.current()
-    findings += [*_service(service), *_backups(), *_journal(), *_cells(), *_tiers()]
+    findings += [
+        *_shared_disks(),
+        *_service(service),
+        *_backups(),
+        *_journal(),
+        *_cells(),
+        *_tiers(),
+    ]
     findings.sort(key=lambda finding: not finding.critical)
     if findings and findings[0].critical:
         return Health("danger", "The store needs your attention now.", findings)
@@ -68,9 +78,8 @@ def health(forecast: capacity.Forecast | None) -> Health:
         )
     sentence = "The store is healthy."
     if measured and (spare := measured["stored"]["tolerance"]["drives"]):
-        shared = ", but some drives share a disk" if capacity.drives_share_disks() else ""
         drives = counted(spare, "drive")
-        sentence = f"The store is healthy: its data survives losing {drives}{shared}."
+        sentence = f"The store is healthy: its data survives losing {drives}."
     if len(service.members.hosts) > 1:
         sentence += f" {service.summary}"
     return Health("success", sentence, [])
@@ -102,6 +111,36 @@ def _hardware() -> Iterator[Finding]:
         yield Finding(
             standbys.describe(), "See the database's status", "/api/v1/cluster/status", True
         )
+
+
+def shared_disk_warning() -> str:
+    """What sharing physical disks costs in redundancy. It is empty if it costs nothing."""
+    groups = defaultdict(list)
+    for view in capacity.drive_views():
+        if view.state not in LOST:
+            groups[view.group].append(view)
+    default = policy(default_policy.current())
+    for group, views in sorted(groups.items()):
+        disks = len({view.disk for view in views})
+        drives = f"{len(views)} drives" + (f" of the group {group}" if len(groups) > 1 else "")
+        if disks == len(views):
+            continue
+        if disks == 1:
+            return f"All {drives} share one disk. If it fails, all their data is lost."
+        if not in_group(views, default):
+            return f"The {drives} share {disks} disks, so one failure can take several of them."
+        judged = tolerance(views, default)
+        if judged.disks < judged.drives:
+            outcome = "Losing one disk can lose data"
+            if judged.disks:
+                outcome = f"Data under {default.name} survives losing only {counted(judged.disks, 'disk')}"
+            return f"The {drives} share {disks} disks. {outcome}."
+    return ""
+
+
+def _shared_disks() -> Iterator[Finding]:
+    if text := shared_disk_warning():
+        yield Finding(text, "Add drives on other disks", _CLUSTER)
 
 
 def _service(service: availability.Availability) -> Iterator[Finding]:
@@ -147,6 +186,9 @@ def _data(measured: dict[str, Any]) -> Iterator[Finding]:
             "Follow the repairs",
             "/ui/jobs/?type=repair",
         )
+    if any(one["drives"] == 0 and not one["degraded"] for one in levels):
+        text = "Some data has no redundancy, so losing one drive loses it."
+        yield Finding(text, "Add drives or change the policy", _CLUSTER)
     if count := scrub["inconsistent"]:
         yield Finding(
             f"Scrubbing found {counted(count, 'inconsistent segment')}.",

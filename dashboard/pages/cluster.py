@@ -6,8 +6,8 @@ from typing import Any
 
 from django.http import HttpRequest, HttpResponse
 
-from activity import capacity
 from core.errors import InvalidArgument
+from dashboard import attention
 from dashboard.router import page
 from dashboard.views import PageView
 from jobs.catalogue import DRAIN
@@ -44,7 +44,7 @@ class ClusterView(PageView):
             "backups": backup_status.current(),
             "survey": survey.latest(),
             "default_policy": DefaultPolicy.objects.first(),
-            "shared_disks": capacity.drives_share_disks(),
+            "shared_disks": attention.shared_disk_warning(),
         }
         return self.render("dashboard/cluster/cluster.html", context)
 

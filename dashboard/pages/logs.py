@@ -5,13 +5,14 @@ from __future__ import annotations
 import csv
 import json
 from collections.abc import Iterator
-from datetime import UTC, datetime, time
+from datetime import datetime, time
 from io import StringIO
 from typing import Any
 
 from django import forms
 from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
+from django.utils import timezone
 
 from activity.models import FailedRequest
 from core.errors import InvalidArgument
@@ -31,15 +32,15 @@ class AuditFilter(forms.Form):
     until = forms.DateField(label="To", required=False, widget=forms.DateInput({"type": "date"}))
 
     def apply(self, rows: QuerySet[Any]) -> QuerySet[Any]:
-        given = self.cleaned_data
+        given, zone = self.cleaned_data, timezone.get_current_timezone()
         if given.get("tenant"):
             rows = rows.filter(
                 tenant_id__in=Tenant.objects.filter(name=given["tenant"]).values("id")
             )
         lookups = {
             **{f"{name}__icontains": given[name] for name in ("actor", "action", "subject")},
-            "at__gte": given["since"] and datetime.combine(given["since"], time.min, UTC),
-            "at__lte": given["until"] and datetime.combine(given["until"], time.max, UTC),
+            "at__gte": given["since"] and datetime.combine(given["since"], time.min, zone),
+            "at__lte": given["until"] and datetime.combine(given["until"], time.max, zone),
         }
         return rows.filter(**{lookup: value for lookup, value in lookups.items() if value})
 

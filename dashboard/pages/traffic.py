@@ -9,6 +9,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.http import urlencode
 
 from core import clock
+from dashboard.form_fields import SuggestingInput
 from dashboard.pages.access import PAGE_SIZE, AccessView
 from dashboard.router import page
 from dashboard.views import errors_into
@@ -33,6 +34,7 @@ class DailyUsageView(AccessView):
     def get(self, request: HttpRequest) -> HttpResponse:
         usual = {"by": "bucket", "since": str(clock.now().date() - _USUAL_PERIOD)}
         form = TrafficFilter(usual | request.GET.dict())
+        form.fields["bucket"].widget = SuggestingInput(self.bucket_names)
         if not self.identity.is_operator:
             del form.fields["tenant"]
         if form.is_valid():

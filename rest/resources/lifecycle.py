@@ -87,6 +87,9 @@ class DryRunSerializer(RetentionSerializer):
     at = serializers.DateTimeField(
         required=False, help_text="When the pass would run; default now."
     )
+    eventually = serializers.BooleanField(
+        default=False, help_text="Instead of `at`: count as if every age and date had been reached."
+    )
 
 
 class DryRunActionSerializer(Shape):
@@ -136,4 +139,7 @@ class LifecycleDryRunView(DataView):
         view = call(authorized_bucket, self.requester, bucket)
         given = self.body(DryRunSerializer)
         lifecycle = LifecycleConfiguration(given["rules"]) if "rules" in given else None
-        return Response(asdict(preview(view, lifecycle, parse_retention(given), given.get("at"))))
+        limits, at = parse_retention(given), given.get("at")
+        return Response(
+            asdict(preview(view, lifecycle, limits, at, eventually=given["eventually"]))
+        )

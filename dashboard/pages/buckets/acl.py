@@ -11,6 +11,7 @@ from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVE
 from core.errors import (
     InvalidArgument,
 )
+from dashboard.form_fields import refuse_unused
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import RulesPage, SettingsForm
 from dashboard.pages.buckets.fields import (
@@ -45,6 +46,10 @@ class GrantForm(SettingsForm):
     def prepare(self, view: BucketPage) -> None:
         if self.initial.get("type") == "uri":
             self.initial["type"] = self.initial.pop("grantee")
+
+    def clean(self) -> None:
+        if self.cleaned_data.get("type") in GROUPS:
+            refuse_unused(self, "Grant to a tenant, or empty this field.", "grantee")
 
     def document(self) -> Json:
         grant = super().document()

@@ -9,6 +9,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 
 from core.errors import InvalidArgument, NoSuchConfiguration
+from dashboard.form_fields import refuse_unused
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
 from dashboard.pages.buckets.fields import choices
@@ -44,8 +45,12 @@ class AttachmentForm(SettingsForm):
             label="CDN",
             required=False,
             choices=choices(names, "None"),
-            help_text="" if names else "An operator must first register a CDN.",
+            help_text="" if names else "An operator must first add a CDN under Integrations.",
         )
+
+    def clean(self) -> None:
+        if not self.cleaned_data.get("cdn"):
+            refuse_unused(self, "This takes effect only if you choose a CDN.", "host", "ttl_s")
 
     def document(self) -> Json:
         document = super().document()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import ClassVar
@@ -16,10 +17,37 @@ from core.errors import (
     PreconditionFailed,
 )
 from dashboard.pages.buckets.base import BucketPage
+from dashboard.templatetags.ui import size
 from dashboard.views import errors_into
 from rest.configuration import Json
 
 CONFLICT = "These settings were changed after you opened them. Open the tab again."
+
+# The action that changing each part takes, without `s3:`.
+_ACTIONS = {
+    "acl": "PutBucketAcl",
+    "cdn": "PutBucketWebsite",
+    "cors": "PutBucketCORS",
+    "encryption": "PutEncryptionConfiguration",
+    "intelligent-tiering": "PutIntelligentTieringConfiguration",
+    "inventory": "PutInventoryConfiguration",
+    "lifecycle": "PutLifecycleConfiguration",
+    "logging": "PutBucketLogging",
+    "notifications": "PutBucketNotification",
+    "object-lock": "PutBucketObjectLockConfiguration",
+    "ownership": "PutBucketOwnershipControls",
+    "policy": "PutBucketPolicy",
+    "public-access": "PutBucketPublicAccessBlock",
+    "replication": "PutReplicationConfiguration",
+    "tags": "PutBucketTagging",
+    "versioning": "PutBucketVersioning",
+    "website": "PutBucketWebsite",
+}
+
+
+def digest_of(document: Json) -> str:
+    """Ties a confirmation to the change that was shown, so that a later edit is shown again."""
+    return hashlib.sha256(repr(document).encode()).hexdigest()
 
 
 class SettingsForm(forms.Form):
@@ -28,11 +56,22 @@ class SettingsForm(forms.Form):
     part: ClassVar[str]
     title: ClassVar[str]
     operators_only: ClassVar[bool] = False
+    may_save = True
+    # While a change waits for its confirmation: the result of `review`, with the change's digest.
+    question: Json | None = None
 
     etag = forms.CharField(required=False, widget=forms.HiddenInput)
 
     def prepare(self, view: BucketPage) -> None:
         """Adapt the fields and `initial`, which starts as the stored document."""
+
+    def review(self, view: BucketPage) -> Json:
+        """If the change cannot be undone: a `template` that shows its effect, and its context."""
+        return {}
+
+    def is_confirmed(self, view: BucketPage) -> bool:
+        """Whether the user has seen and confirmed exactly this change."""
+        return self.data.get("previewed") == digest_of(self.document())
 
     def document(self) -> Json:
         """What to store. An empty document removes the part."""
@@ -59,6 +98,9 @@ class SettingsPage(BucketPage):
         form = self.form(kind, *self.load(kind.part), bound=True)
         if form.is_valid():
             with errors_into(form):
+                if not form.is_confirmed(self) and (review := form.review(self)):
+                    form.question = review | {"digest": digest_of(form.document())}
+                    return self.overview(form)
                 self.save(kind.part, form.document(), form.cleaned_data["etag"])
                 return self.done(f"{kind.title}: saved.", self.url(self.tab))
         return self.overview(form)
@@ -86,7 +128,14 @@ class SettingsPage(BucketPage):
             auto_id=f"{kind.part}-%s",
         )
         form.prepare(self)
+        form.may_save = self.may_save(kind)
         return form
+
+    def may_save(self, kind: type[SettingsForm]) -> bool:
+        """Whether to offer saving a form."""
+        if kind.operators_only:
+            return self.identity.is_operator
+        return self.may(f"s3:{_ACTIONS[kind.part]}")
 
     def load(self, part: str) -> tuple[Json, str]:
         """The document and its ETag; both are empty if it is not set."""
@@ -131,7 +180,11 @@ class RulesPage(SettingsPage):
 
     def context(self) -> Json:
         rules, etag = self._rules()
-        return {"rules": [(rule, self.cells(rule)) for rule in rules], "etag": etag}
+        return {
+            "rules": [(rule, self.cells(rule)) for rule in rules],
+            "etag": etag,
+            "may_edit": self.may_save(self.rule_form),
+        }
 
     def get(self, request: HttpRequest, bucket: str) -> HttpResponse:
         if "rule" not in request.GET:
@@ -175,9 +228,9 @@ def scope_of(rule: Json) -> str:
     phrases = {
         "prefix": "starting with {}",
         "suffix": "ending with {}",
-        "size_greater_than": "over {:,} bytes",
-        "size_less_than": "under {:,} bytes",
     }
     parts = [phrase.format(rule[name]) for name, phrase in phrases.items() if rule.get(name)]
+    sizes = {"size_greater_than": "over", "size_less_than": "under"}
+    parts += [f"{word} {size(rule[name])}" for name, word in sizes.items() if rule.get(name)]
     parts += [f"tagged {name}={value}" for name, value in rule.get("tags", {}).items()]
     return f"Objects {', '.join(parts)}" if parts else "All objects"

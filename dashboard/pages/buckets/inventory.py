@@ -10,10 +10,14 @@ from typing import Any
 from django import forms
 from django.template.defaultfilters import pluralize
 
+from buckets.configuration.encryption import SSE_KMS
 from core.errors import AccessDenied
+from dashboard.form_fields import SuggestingInput, refuse_unused
+from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
 from dashboard.pages.buckets.fields import choices, exact_text, flag
 from dashboard.router import page
+from kms import control as kms
 from objstore_inventory import configuration
 from rest.configuration import Json
 
@@ -44,6 +48,15 @@ class ReportForm(SettingsForm):
     kms_key_id = forms.CharField(label="KMS key", required=False)
 
     headings = {"prefix": "What to list", "destination_bucket": "Where to write it"}
+
+    def prepare(self, view: BucketPage) -> None:
+        keys = kms.usable_by(view.tenant.id).order_by("name").values_list("name", flat=True)
+        self.fields["kms_key_id"].widget = SuggestingInput(list(keys))
+        self.fields["destination_bucket"].widget = SuggestingInput(view.bucket_names)
+
+    def clean(self) -> None:
+        if self.cleaned_data.get("encryption") != SSE_KMS:
+            refuse_unused(self, f"To use this key, choose the encryption {SSE_KMS}.", "kms_key_id")
 
 
 @page("buckets/<str:bucket>/inventory/", "bucket_inventory")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,8 +13,9 @@ from core.errors import (
     InvalidArgument,
 )
 from core.wording import counted
+from dashboard.form_fields import SizeField, refuse_unused
 from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, digest_of, scope_of
 from dashboard.pages.buckets.fields import (
     TagsField,
     choices,
@@ -24,18 +24,11 @@ from dashboard.pages.buckets.fields import (
     flag,
     number,
 )
+from dashboard.pages.buckets.forecast import forecast
 from dashboard.router import page
 from rest.configuration import Json
 
 _TRANSITIONS = {"transitions": "objects", "noncurrent_transitions": "old versions"}
-_EFFECTS = {
-    "expire": "Delete objects",
-    "expire_noncurrent": "Delete old versions",
-    "expire_marker": "Remove delete markers",
-    "abort_upload": "Abort uploads",
-    "transition": "Move objects to",
-    "transition_noncurrent": "Move old versions to",
-}
 _ACTIONS = {
     "expiration_days": "Delete after {} days",
     "expiration_date": "Delete from {}",
@@ -52,8 +45,8 @@ class LifecycleForm(SettingsForm):
     id = exact_text("Name")
     enabled = flag("Enabled", initial=True)
     prefix: Any = exact_text("Prefix", help_text="Leave it empty for the whole bucket.")
-    size_greater_than = number("Larger than (bytes)", 0)
-    size_less_than = number("Smaller than (bytes)")
+    size_greater_than = SizeField(label="Larger than", required=False)
+    size_less_than = SizeField(label="Smaller than", required=False, min_value=1)
     tags = TagsField(label="With these tags", required=False)
     expiration_days = number("Delete objects after (days)")
     expiration_date = date_field("Or delete them from")
@@ -91,8 +84,16 @@ class LifecycleForm(SettingsForm):
                     field.initial = stored.get(name)
                     self.fields[f"{kind}-{index}-{name}"] = field
 
+    def clean(self) -> None:
+        for name in self.fields:
+            row = name.rpartition("-")[0]
+            if row and not self.cleaned_data.get(f"{row}-storage_class"):
+                refuse_unused(self, "Choose the class to move to, or empty this field.", name)
+
     def document(self) -> Json:
         rule = super().document()
+        if minimum := self.initial.get("transition_minimum"):
+            rule["transition_minimum"] = minimum
         if not rule["expire_delete_markers"]:
             del rule["expire_delete_markers"]
         rows: dict[tuple[str, str], Json] = {}
@@ -136,14 +137,16 @@ class LifecycleView(RulesPage):
         return rule["id"], scope_of(rule), _actions(rule)
 
     def review(self, rule: Json) -> Json:
-        digest = hashlib.sha256(repr(rule).encode()).hexdigest()
+        digest = digest_of(rule)
         if self.request.POST.get("previewed") == digest:
             return {}
-        dry_run = self.api.post(f"{self.resource}/lifecycle/dry-run", {"rules": [rule]})
-        for line in dry_run["actions"]:
-            line["action"] = _EFFECTS[line["action"]]
+        deletes = "expiration_days" in rule or "expiration_date" in rule
+        purges = "noncurrent_days" in rule or "noncurrent_keep_newer" in rule
         return {
-            "dry_run": dry_run,
+            "forecast": forecast(self, {"rules": [rule | {"enabled": True}]}),
             "digest": digest,
             "summary": f"{scope_of(rule)}: {_actions(rule)}.",
+            "is_whole_bucket": scope_of(rule) == scope_of({}),
+            "deletes": deletes,
+            "is_permanent": purges or (deletes and not self.versioning.get("enabled")),
         }

@@ -39,7 +39,7 @@ class NotificationForm(SettingsForm):
         targets = EventTarget.objects.filter(Q(tenant=None) | Q(tenant=view.tenant))
         self.fields["target"] = forms.ChoiceField(
             choices=choices(sorted(targets.values_list("name", flat=True)), "Choose a target"),
-            help_text="An operator adds targets with the command objstore events.",
+            help_text="Targets are added under Integrations.",
         )
 
 

@@ -12,6 +12,8 @@ from buckets.configuration.website import PROTOCOLS
 from core.config import config
 from core.errors import AccessDenied
 from dashboard.access_forms import JsonField
+from dashboard.form_fields import SuggestingInput, refuse_unused
+from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
 from dashboard.pages.buckets.fields import choices, exact_text
 from dashboard.router import page
@@ -38,6 +40,10 @@ class WebsiteForm(SettingsForm):
         self.fields["rules"].widget.attrs["rows"] = 4
         self.initial["rules"] = compact_rules(self.initial.get("rules", ()))
 
+    def clean(self) -> None:
+        if not self.cleaned_data.get("redirect_host"):
+            refuse_unused(self, "Enter the host to redirect to.", "redirect_protocol")
+
     def document(self) -> Json:
         return {name: value for name, value in super().document().items() if value != []}
 
@@ -57,6 +63,13 @@ class LoggingForm(SettingsForm):
     partition_by = forms.ChoiceField(
         label="Folders by date", required=False, choices=choices(DATE_SOURCES, "None")
     )
+
+    def prepare(self, view: BucketPage) -> None:
+        self.fields["target_bucket"].widget = SuggestingInput(view.bucket_names)
+
+    def clean(self) -> None:
+        if not self.cleaned_data.get("target_bucket"):
+            refuse_unused(self, "This needs a target bucket.", "target_prefix", "partition_by")
 
     def document(self) -> Json:
         return super().document() if self.cleaned_data["target_bucket"] else {}

@@ -9,8 +9,10 @@ from django import forms
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 
+from buckets import control
 from buckets.configuration.replication import parse_destination
 from core.errors import InvalidArgument
+from dashboard.form_fields import SuggestingInput
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
 from dashboard.pages.buckets.fields import (
@@ -53,8 +55,12 @@ class ReplicationForm(SettingsForm):
         self.fields["remote"] = forms.ChoiceField(
             required=False,
             choices=choices(sorted(remotes.values_list("name", flat=True)), "This deployment"),
-            help_text="An operator adds remotes with objstore remote add.",
+            help_text="Remotes are added under Integrations.",
         )
+        # A remote has buckets and classes of its own, so these lists only suggest.
+        self.fields["bucket"].widget = SuggestingInput(view.bucket_names)
+        classes = control.get(view.bucket).storage_classes
+        self.fields["storage_class"].widget = SuggestingInput(list(classes))
         self.initial["ignore_replicas"] = self.initial.get("replica_modifications") is False
         if destination := self.initial.get("destination"):
             self.initial["remote"], self.initial["bucket"] = parse_destination(destination)

@@ -6,6 +6,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 
 from buckets.models import FAST, STRICT
+from dashboard.form_fields import SuggestingInput, refuse_unused
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
 from dashboard.pages.buckets.fields import (
@@ -14,9 +15,11 @@ from dashboard.pages.buckets.fields import (
     flag,
     number,
 )
+from dashboard.pages.buckets.forecast import forecast
 from dashboard.router import page
 from objstore_namespace import membership
 from rest.configuration import Json
+from storage_nodes.policy import OFFERED
 
 
 class VersioningForm(SettingsForm):
@@ -28,13 +31,23 @@ class VersioningForm(SettingsForm):
     )
     retention_days = number("Days to keep old versions", help_text="Leave both empty to keep all.")
 
+    def review(self, view: BucketPage) -> Json:
+        limits = {name: self.cleaned_data[name] for name in ("max_versions", "retention_days")}
+        if not any(limits.values()) or limits.keys().isdisjoint(self.changed_data):
+            return {}
+        return {
+            "template": "dashboard/buckets/confirm_limits.html",
+            "forecast": forecast(view, limits),
+        }
+
 
 class StorageForm(SettingsForm):
     part, title = "storage", "Storage"
     operators_only = True
 
     storage_policy = forms.CharField(
-        help_text="For new objects. ec-6-3 is 6 data and 3 parity shards; rep-3 is 3 copies."
+        help_text="For new objects. ec-6-3 is 6 data and 3 parity shards; rep-3 is 3 copies.",
+        widget=SuggestingInput(list(OFFERED)),
     )
     follows_default = flag(
         "Follow the store's default policy", help_text="Entering another policy turns this off."
@@ -44,6 +57,10 @@ class StorageForm(SettingsForm):
         choices=choices([FAST, STRICT]),
         help_text="With strict, a write waits for more drives.",
     )
+
+    def clean(self) -> None:
+        if self.cleaned_data.get("follows_default") and "follows_default" in self.changed_data:
+            refuse_unused(self, "Either follow the default or enter a policy.", "storage_policy")
 
 
 class BucketTagsForm(SettingsForm):
@@ -58,7 +75,11 @@ class GeneralSettingsView(SettingsPage):
     cards = (VersioningForm, StorageForm, BucketTagsForm)
 
     def context(self) -> Json:
-        context = {"limits": self.if_allowed("limits")}
+        context = {
+            "limits": self.if_allowed("limits"),
+            "may_empty": self.may("s3:DeleteObject", ""),
+            "may_delete": self.may("s3:DeleteBucket"),
+        }
         if (here := membership.current) is None:
             return context
         placement = self.if_allowed("placement")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
@@ -12,7 +11,7 @@ from django import forms
 from buckets.access_levels import ARCHIVE, DEEP_ARCHIVE
 from buckets.configuration.intelligent_tiering import MAX_DAYS, MIN_DAYS
 from core.errors import AccessDenied
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from dashboard.pages.buckets.editing import RulesPage, SettingsForm, digest_of, scope_of
 from dashboard.pages.buckets.fields import TagsField, exact_text, flag, number
 from dashboard.router import page
 from rest.configuration import Json
@@ -56,7 +55,7 @@ class BucketTieringView(RulesPage):
         return super().context() | {"access_usage": usage, "unmapped": unmapped}
 
     def review(self, rule: Json) -> Json:
-        digest = hashlib.sha256(repr(rule).encode()).hexdigest()
+        digest = digest_of(rule)
         if self.request.POST.get("previewed") != digest:
             # Someone who may not list the bucket saves without a preview.
             with suppress(AccessDenied):

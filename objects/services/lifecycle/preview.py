@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.values import BucketView
@@ -19,6 +19,7 @@ from objstore_django import statements
 TIME_LIMIT_S = 10.0
 MAX_OBJECTS = 1_000_000
 SAMPLE_KEYS = 100
+_DISTANT_FUTURE = datetime(8999, 1, 1, tzinfo=UTC)
 
 
 @dataclass
@@ -54,8 +55,17 @@ def preview(
     lifecycle: LifecycleConfiguration | None,
     retention: VersionRetention | None = None,
     at: datetime | None = None,
+    *,
+    eventually: bool = False,
 ) -> Preview:
-    """What a pass at `at` (or now) would touch. Without rules or limits: by the saved ones."""
+    """What a pass at `at` (or now) would touch. Without rules or limits: by the saved ones.
+
+    With `eventually`, every age and date has been reached, and each transition counts the objects
+    that would pass through it.
+    """
+    if eventually and at is not None:
+        raise InvalidArgument("Give either at or eventually.")
+    at = _DISTANT_FUTURE if eventually else at
     if at is not None and not 1970 < at.year < 9000:
         raise InvalidArgument("The time of a dry run must be between the years 1971 and 8999.")
     if lifecycle is None and retention is None:
@@ -70,7 +80,7 @@ def preview(
         line = ActionPreview(action.rule.id, action.kind, action.target)
         result.actions.append(line)
         for page, _ in pages(bucket.id, action):
-            due = [one for one in page if not action.target or one.id not in seen]
+            due = [one for one in page if eventually or not action.target or one.id not in seen]
             line.objects += len(due)
             line.bytes += sum(one.size for one in due)
             line.keys += [one.key for one in due[: SAMPLE_KEYS - len(line.keys)]]
