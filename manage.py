@@ -1,7 +1,9 @@
 #!/usr/bin/env python
 """Management commands from a checkout; `objstore COMMAND` does the same when installed."""
 
-from objstore_site.manage import main
+import sys
+
+from objstore_site.cli import main
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

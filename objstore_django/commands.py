@@ -9,14 +9,19 @@ from __future__ import annotations
 import dataclasses
 import json
 import math
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import SUPPRESS, ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import (
+    BaseCommand,
+    CommandError,
+    CommandParser,
+    DjangoHelpFormatter,
+)
 from django.db import OperationalError, ProgrammingError
 from django.utils.module_loading import import_string
 from psycopg.errors import UndefinedFunction, UndefinedTable
@@ -24,18 +29,39 @@ from psycopg.errors import UndefinedFunction, UndefinedTable
 from core.errors import StoreError
 from core.names import new_id
 from core.request_context import RequestContext, acting_as
+from core.version import VERSION
 
 # Whom the audit trail names for what a command does.
 ACTOR = "command line"
 # A longer time is none that anybody means.
 TEN_YEARS_S = 10 * 365 * 86_400
+_SETTINGS_HINT = "`objstore help settings` lists the flags of every command, such as --home."
 
 Options = Mapping[str, Any]
 Answer = Mapping[str, Any] | Sequence[Any] | str | None
 Verb = Callable[[Options], Answer]
 
 
-class NounCommand(BaseCommand):
+class StoreCommand(BaseCommand):
+    """A command of the store. Django's common options work, but `--help` leaves them out."""
+
+    hidden_options: frozenset[str] = frozenset(DjangoHelpFormatter.show_last)
+
+    def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> CommandParser:
+        """The parser, named `objstore COMMAND` however the program was started."""
+        kwargs.setdefault("epilog", _SETTINGS_HINT)
+        parser = super().create_parser("objstore", subcommand, **kwargs)
+        for action in parser._actions:
+            if self.hidden_options.intersection(action.option_strings):
+                action.help = SUPPRESS
+        return parser
+
+    def get_version(self) -> str:
+        """What `--version` prints."""
+        return f"objstore {VERSION}"
+
+
+class NounCommand(StoreCommand):
     """A command whose first argument is a verb; subclasses declare the verbs."""
 
     requires_system_checks: list[str] = []
@@ -54,7 +80,9 @@ class NounCommand(BaseCommand):
         return parser
 
     def add_arguments(self, parser: Any) -> None:
-        self._verbs = parser.add_subparsers(dest="verb", metavar="VERB", required=True)
+        self._verbs = parser.add_subparsers(
+            title="subcommands", dest="verb", metavar="VERB", required=True
+        )
         self.verbs()
 
     def handle(self, *args: Any, **options: Any) -> None:

@@ -6,33 +6,10 @@ import argparse
 import importlib
 import sys
 
+from core.config import environment
 from core.settings.flags import settings_parser
 from core.version import VERSION
-
-# Imported on demand, so that a storage node does not load Django.
-_MODULES = {
-    "run": "objstore_site.local.__main__",
-    "serve": "objstore_site.serve",
-    "server": "objstore_site.server.command",
-}
-_DESCRIPTION = """\
-A distributed, S3-compatible object store.
-
-commands:
-  run [DRIVE_PATH ...]  start a whole store on this machine
-  server DIR{1...N}     the same, with MinIO's command line and variables
-  serve ROLE            start one process of a cluster
-  tenant, user, key     manage accounts and access keys
-  group, role, policy   manage IAM; see also oidc and session
-  bucket, drive, jobs   inspect and change buckets, drives and background jobs
-  cluster               show status, add hosts, verify data
-  keys                  export, import and rotate the master key and the node key
-  doctor                check this host and say how to fix what is wrong
-  backup                create, list, verify and restore database backups
-  rebuild               restore a lost database from the drives
-  help                  list all management commands
-
-`objstore COMMAND --help` describes a command."""
+from objstore_site.command_line import catalogue
 
 
 def main() -> int:
@@ -40,21 +17,47 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="objstore",
         usage="objstore COMMAND [ARGUMENT ...]",
-        description=_DESCRIPTION,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
         parents=[settings_parser()],
+        add_help=False,
         allow_abbrev=False,
     )
-    parser.add_argument("--version", action="store_true", help="show the version and exit")
-    parser.add_argument("command", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
+    parser.add_argument("-h", "--help", action="store_true")
+    parser.add_argument("--version", action="store_true")
+    parser.add_argument("command", nargs=argparse.REMAINDER)
     arguments = parser.parse_args()
-    if arguments.version or arguments.command == ["version"]:
+    words = arguments.command
+    if arguments.version or words[:1] == ["version"]:
         sys.stdout.write(f"objstore {VERSION}\n")
         return 0
-    if not arguments.command:
-        parser.print_help()
-        return 0
-    name = arguments.command[0]
-    if name in _MODULES:
-        del sys.argv[-len(arguments.command)]
-    return importlib.import_module(_MODULES.get(name, "objstore_site.manage")).main() or 0
+    if arguments.help or words[:1] in ([], ["help"]):
+        topic = words[1:] if words[:1] == ["help"] else words
+        if text := _general_help(topic):
+            sys.stdout.write(text)
+            return 0
+        sys.argv[1:] = words = [*topic, "--help"]
+    name = words[0]
+    if not catalogue.is_known(name) and not _may_have_other_apps(words):
+        sys.stderr.write(f"{catalogue.overview()}\n{catalogue.unknown_command(name)}\n")
+        return 1
+    if name in catalogue.MODULES:
+        del sys.argv[-len(words)]
+    return importlib.import_module(catalogue.MODULES.get(name, "objstore_site.manage")).main() or 0
+
+
+def _general_help(topic: list[str]) -> str:
+    """The help for a topic, or nothing if a command's own parser has it."""
+    if topic == ["--commands"]:
+        return "".join(f"{name}\n" for name in sorted(catalogue.COMMANDS))
+    if topic == ["settings"]:
+        parser = settings_parser()
+        parser.usage = "objstore COMMAND [ARGUMENT ...] [SETTING ...]"
+        return parser.format_help()
+    if not topic or topic[0] in catalogue.BUILT_IN or topic[0].startswith("-"):
+        return catalogue.overview()
+    return ""
+
+
+def _may_have_other_apps(words: list[str]) -> bool:
+    """A user's own Django settings can add commands."""
+    module = environment().get("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
+    return module != "objstore_site.settings" or any(one.startswith("--settings") for one in words)

@@ -7,7 +7,7 @@ import sys
 
 import django
 from django.apps import apps
-from django.core.management import execute_from_command_line, get_commands
+from django.core.management import BaseCommand, ManagementUtility, get_commands
 from django.db.utils import OperationalError
 
 from core.config import config, default_environment
@@ -16,13 +16,14 @@ from core.request_context import acting_as
 from core.settings.flags import consume_flags
 from objstore_django.commands import command_context
 from objstore_site.backups import last_run
+from objstore_site.command_line import catalogue, guard
 from objstore_site.hosts import membership
 from objstore_site.running import reach_running_store
 
 # What needs no database.
 OFFLINE = {
     "help", "check", "makemigrations", "diffsettings", "collectstatic", "findstatic",
-    "s3_compatibility", "doctor", "backup",
+    "s3_compatibility", "doctor", "backup", "status", "completion",
 }  # fmt: skip
 # What is for a store that does not run: it brings its own database.
 STOPPED = {"rebuild"}
@@ -39,6 +40,17 @@ WITHOUT_DATABASE = {
 }
 
 
+class _Utility(ManagementUtility):
+    """Django's dispatcher, with our list of commands and our guard."""
+
+    def main_help_text(self, commands_only: bool = False) -> str:
+        return "\n".join(sorted(catalogue.COMMANDS)) if commands_only else catalogue.overview()
+
+    def fetch_command(self, subcommand: str) -> BaseCommand:
+        command = super().fetch_command(subcommand)
+        return guard.guarded(subcommand, type(command))() if subcommand in guard.HARM else command
+
+
 def main() -> None:
     """Run one command; a store that cannot be reached is one sentence, not a traceback."""
     default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
@@ -52,7 +64,7 @@ def main() -> None:
         _refuse_without_store(sys.argv[1:])
         _load_django(sys.argv[1:])
         with acting_as(command_context("".join(sys.argv[1:2]))):
-            execute_from_command_line(sys.argv)
+            _Utility(sys.argv).execute()
     except ConfigurationError as why:
         sys.exit(f"The configuration cannot be used: {why.message}")
     except OperationalError as why:

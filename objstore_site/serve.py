@@ -26,7 +26,7 @@ from objstore_imports.isolation import python_command
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
 from objstore_site.local.drives import node_drives, remembered_drives
-from objstore_site.processes import worker_pools
+from objstore_site.processes import listeners, worker_pools
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
@@ -119,7 +119,7 @@ ROLES: dict[str, Callable[[argparse.Namespace], None]] = {
 def main(argv: Sequence[str] | None = None) -> None:
     """Start one role; what cannot be used is one sentence and exit code 1."""
     given = list(sys.argv[1:] if argv is None else argv)
-    arguments = _parser().parse_args(settings_parser().parse_known_args(given)[1])
+    arguments = build_parser().parse_args(settings_parser().parse_known_args(given)[1])
     default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
     try:
         consume_flags(given)
@@ -130,6 +130,7 @@ def main(argv: Sequence[str] | None = None) -> None:
         default_environment("REDIS_URL", config().redis.url)
         logs.set_up(arguments.role, config().logs.level)
         refuse_unusable_settings(config())
+        listeners.record(config(), arguments.role)
         announce(config(), arguments.role)
         if getattr(arguments, "with_metrics", False):
             _start_metrics_port(arguments.role)
@@ -148,15 +149,16 @@ def _start_metrics_port(role: str) -> None:
     )
 
 
-def _parser() -> argparse.ArgumentParser:
+def build_parser() -> argparse.ArgumentParser:
+    """The command's parser, also for the command reference and shell completion."""
     parser = argparse.ArgumentParser(
         prog="objstore serve",
         description="Start one process of a cluster.",
-        epilog="Every role also takes the settings flags that `objstore --help` lists.",
+        epilog="Every role also takes the settings flags that `objstore help settings` lists.",
     )
     roles = parser.add_subparsers(dest="role", required=True)
     for name, role in ROLES.items():
-        one = roles.add_parser(name, help=role.__doc__)
+        one = roles.add_parser(name, help=role.__doc__, description=role.__doc__)
         if name != "metrics":
             one.add_argument(
                 "--with-metrics", action="store_true", help="also serve this home's metrics port"

@@ -45,7 +45,7 @@ def add_options(parser: ArgumentParser) -> None:
         "--default-retention",
         type=_checked_retention,
         metavar="MODE:PERIOD",
-        help="Of new versions, such as governance:30d or compliance:7y; or none.",
+        help="Retention of new versions, such as governance:30d or compliance:7y; or none.",
     )
 
 

@@ -46,12 +46,28 @@ def declare(command: NounCommand) -> None:
         "Migrate the database, and have all gateways stop using this host's drives.",
     )
     settings = command.verb("settings", _settings, "Show or change the remembered settings.")
-    settings.add_argument("assignments", nargs="*", metavar="KEY=VALUE")
-    settings.add_argument("--unset", action="append", default=[], metavar="KEY")
+    settings.add_argument(
+        "assignments",
+        nargs="*",
+        metavar="KEY=VALUE",
+        help="Settings to remember, as in s3.region=eu-1.",
+    )
+    settings.add_argument(
+        "--unset",
+        action="append",
+        default=[],
+        metavar="KEY",
+        help="Forget a setting; may be repeated.",
+    )
     _declare_recover(command)
     command.verb(
         "patronictl", _patronictl, "Run Patroni's own command line on this member."
-    ).add_argument("words", nargs=argparse.REMAINDER, metavar="ARGUMENT")
+    ).add_argument(
+        "words",
+        nargs=argparse.REMAINDER,
+        metavar="ARGUMENT",
+        help="Passed to patronictl unchanged.",
+    )
 
 
 def _declare_recover(command: NounCommand) -> None:

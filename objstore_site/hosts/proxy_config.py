@@ -30,7 +30,7 @@ _PLAIN_PATH = re.compile(r"[\w/.@+=-]+")
 def declare(command: NounCommand) -> None:
     """Add the verb to `objstore cluster`."""
     verb = command.verb("proxy-config", _proxy_config, "Print a load balancer's configuration.")
-    verb.add_argument("program", choices=list(_RENDERERS))
+    verb.add_argument("program", choices=list(_RENDERERS), help="The load balancer to configure.")
     verb.add_argument(
         "--listen",
         default=_ANY_IPV4,
@@ -43,7 +43,7 @@ def declare(command: NounCommand) -> None:
             type=number(1, 65535, int),
             default=port,
             metavar="PORT",
-            help=f"default: {port}",
+            help=f"the balancer's {service} port; default: {port}",
         )
     verb.add_argument(
         "--certificate", metavar="FILE", help="serve HTTPS with this PEM file's chain and key"

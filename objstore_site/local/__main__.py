@@ -20,7 +20,7 @@ from objstore_site.local.terminal import Terminal
 def main() -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
-    arguments = _parser().parse_intermixed_args()
+    arguments = build_parser().parse_intermixed_args()
     inherited = environment()
     try:
         flags, _ = read_flags(sys.argv[1:])
@@ -47,7 +47,8 @@ def main() -> int:
     return 1
 
 
-def _parser() -> argparse.ArgumentParser:
+def build_parser() -> argparse.ArgumentParser:
+    """The command's parser, also for the command reference and shell completion."""
     parser = argparse.ArgumentParser(
         prog="objstore run",
         usage="objstore run [OPTION ...] [DRIVE_PATH ...]",

@@ -24,12 +24,13 @@ def announce(config: Config, role: str) -> None:
 def probe_roles(config: Config, timeout_s: float) -> tuple[int, str]:
     """The answer of the metrics port's `/ready`."""
     roles = config.metrics.roles or ("gateway",)
-    if absent := [role for role in roles if role != "gateway" and not _is_running(config, role)]:
+    if absent := [role for role in roles if role != "gateway" and not is_running(config, role)]:
         return 503, f"Not running: {', '.join(absent)}\n"
     return probe_gateway(config, timeout_s) if "gateway" in roles else (200, "READY\n")
 
 
-def _is_running(config: Config, role: str) -> bool:
+def is_running(config: Config, role: str) -> bool:
+    """Whether another process of this home has announced the role."""
     try:
         with (config.home / "run" / "roles" / role).open("r+") as file:
             fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)

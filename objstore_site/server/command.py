@@ -49,7 +49,7 @@ def configure(argv: list[str], inherited: Mapping[str, str], terminal: Terminal)
         argv = [*shlex.split(minio.get("MINIO_OPTS", "")), *argv]
     except ValueError as error:
         raise Complaint(f"MINIO_OPTS cannot be read: {error}.") from None
-    arguments = _parser().parse_intermixed_args(argv)
+    arguments = build_parser().parse_intermixed_args(argv)
     flags, _ = read_flags(argv)
     named = directories.expand(arguments.directories or minio.get("MINIO_VOLUMES", "").split())
     apply_flags(flags)
@@ -117,7 +117,8 @@ def _default_certificates() -> Path | None:
     return None
 
 
-def _parser() -> argparse.ArgumentParser:
+def build_parser() -> argparse.ArgumentParser:
+    """The command's parser, also for the command reference and shell completion."""
     parser = argparse.ArgumentParser(
         prog="objstore server",
         usage="objstore server [OPTION ...] DIR{1...N}",
@@ -125,7 +126,12 @@ def _parser() -> argparse.ArgumentParser:
         parents=[settings_parser()],
         allow_abbrev=False,
     )
-    parser.add_argument("directories", nargs="*", metavar="DIR", help="Default: MINIO_VOLUMES.")
+    parser.add_argument(
+        "directories",
+        nargs="*",
+        metavar="DIR",
+        help="The data directories; default: MINIO_VOLUMES.",
+    )
     parser.add_argument("--address", help="[HOST]:PORT of S3; default: :9000.")
     parser.add_argument("--console-address", help="[HOST]:PORT of the console; default: :9001.")
     parser.add_argument("--certs-dir", "-S", type=Path, help="Holds public.crt and private.key.")

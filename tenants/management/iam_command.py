@@ -45,11 +45,12 @@ class IamCommand(NounCommand):
 
     model: ClassVar[type[Entity]]
     FIELDS: ClassVar[tuple[str, ...]] = ("path",)
+    NAMED_BY: ClassVar[str] = "name"
 
     def verbs(self) -> None:
         label = self.model._meta.verbose_name
         self.describe_options(self.named("create", self.create, f"Create the {label}."), True)
-        self.scoped("list", self.list, "List those of a tenant.")
+        self.scoped("list", self.list, f"List a tenant's {self.model._meta.verbose_name_plural}.")
         self.editing_verbs()
         self.named("delete", self.delete, f"Delete the {label}.")
 
@@ -65,7 +66,9 @@ class IamCommand(NounCommand):
 
     def named(self, name: str, does: Any, says: str) -> ArgumentParser:
         parser = self.scoped(name, does, says)
-        parser.add_argument("name", metavar="NAME")
+        parser.add_argument(
+            "name", metavar="NAME", help=f"The {self.model._meta.verbose_name}'s {self.NAMED_BY}."
+        )
         return parser
 
     def describe_options(self, parser: ArgumentParser, is_new: bool) -> None:

@@ -15,11 +15,23 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         verb = self.verb("daily", self.daily, "List the requests and bytes of each bucket by day.")
-        verb.add_argument("--since", type=date.fromisoformat, metavar="DAY", help="As 2026-01-31.")
-        verb.add_argument("--until", type=date.fromisoformat, metavar="DAY", help="Inclusive.")
-        verb.add_argument("--tenant")
-        verb.add_argument("--bucket")
-        verb.add_argument("--by", choices=("bucket", "tenant"), default="bucket")
+        verb.add_argument(
+            "--since",
+            type=date.fromisoformat,
+            metavar="DAY",
+            help="The first day, such as 2026-01-31.",
+        )
+        verb.add_argument(
+            "--until", type=date.fromisoformat, metavar="DAY", help="The last day to include."
+        )
+        verb.add_argument("--tenant", help="Only this tenant's traffic.")
+        verb.add_argument("--bucket", help="Only this bucket's traffic.")
+        verb.add_argument(
+            "--by",
+            choices=("bucket", "tenant"),
+            default="bucket",
+            help="What each row sums up; default %(default)s.",
+        )
         verb.add_argument("--csv", action="store_true", help="Print CSV with a heading.")
 
     def daily(self, options: Options) -> Answer:

@@ -21,21 +21,31 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a bucket.")
-        create.add_argument("name", metavar="NAME")
+        create.add_argument("name", metavar="NAME", help="The bucket's name.")
         create.add_argument("--tenant", metavar="NAME", help="Owner (default: the first tenant).")
-        create.add_argument("--storage-policy", metavar="POLICY", help="ec-K-M or rep-N.")
-        create.add_argument("--ack", choices=(FAST, STRICT))
+        create.add_argument(
+            "--storage-policy",
+            metavar="POLICY",
+            help="How data is stored: ec-K-M or rep-N, as in ec-6-3 or rep-3.",
+        )
+        create.add_argument(
+            "--ack",
+            choices=(FAST, STRICT),
+            help="Acknowledge small objects when two copies are durable (fast), or all three.",
+        )
         protection.add_options(create)
         limit_options.add_options(create)
         delete = self.verb("delete", self.delete, "Delete an empty bucket.")
-        delete.add_argument("name", metavar="NAME")
+        delete.add_argument("name", metavar="NAME", help="The bucket's name.")
         listed = self.verb("list", self.list, "List all buckets, or a tenant's.")
-        listed.add_argument("--tenant", metavar="NAME")
-        self.verb("show", self.show, "Show one bucket.").add_argument("name", metavar="NAME")
+        listed.add_argument("--tenant", metavar="NAME", help="Only those of this tenant.")
+        self.verb("show", self.show, "Show one bucket.").add_argument(
+            "name", metavar="NAME", help="The bucket's name."
+        )
         setting = self.verb(
             "set", self.set, "Set limits, or the storage, encryption or retention of new writes."
         )
-        setting.add_argument("name", metavar="NAME")
+        setting.add_argument("name", metavar="NAME", help="The bucket's name.")
         setting.add_argument(
             "--storage-policy",
             metavar="POLICY",

@@ -18,8 +18,12 @@ class Command(NounCommand):
         enable = self.verb("enable", self.enable, "Set the documents; redirect rules are kept.")
         disable = self.verb("disable", self.disable, "Remove the website's settings.")
         for verb in (show, enable, disable):
-            verb.add_argument("bucket", metavar="BUCKET")
-        enable.add_argument("--index", default="index.html", help="Default: index.html.")
+            verb.add_argument("bucket", metavar="BUCKET", help="The bucket's name.")
+        enable.add_argument(
+            "--index",
+            default="index.html",
+            help="The page served for a folder; default: index.html.",
+        )
         enable.add_argument("--error", metavar="KEY", help="The page for 403 and 404.")
 
     def show(self, options: Options) -> Answer:

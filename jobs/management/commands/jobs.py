@@ -38,25 +38,34 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         listed = self.verb("list", self.list, "List jobs in queue order.")
-        listed.add_argument("--family", choices=sorted(FAMILIES))
-        listed.add_argument("--state", choices=STATES)
+        listed.add_argument("--family", choices=sorted(FAMILIES), help="Only jobs of this type.")
+        listed.add_argument("--state", choices=STATES, help="Only jobs in this state.")
         listed.add_argument("--finished", action="store_true", help="List finished jobs instead.")
-        listed.add_argument("--limit", type=number(0, 1_000_000, int), default=100)
-        self.verb("show", self.show, "Show a job's details.").add_argument("id", type=UUID)
+        listed.add_argument(
+            "--limit",
+            type=number(0, 1_000_000, int),
+            default=100,
+            help="The most rows to show; default %(default)s.",
+        )
+        self.verb("show", self.show, "Show a job's details.").add_argument(
+            "id", type=UUID, help="The job's id, from `jobs list`."
+        )
         for name, (_, says, _) in BY_ID.items():
             verb = self.verb(name, self.change, says)
-            verb.add_argument("ids", metavar="ID", nargs="*", type=UUID)
+            verb.add_argument(
+                "ids", metavar="ID", nargs="*", type=UUID, help="Job ids, from `jobs list`."
+            )
             verb.add_argument(
                 "--family",
                 choices=sorted(FAMILIES),
                 help="All jobs of this type; pause and resume also apply to future jobs.",
             )
         run = self.verb("run", self.run_pass, "Start a full pass of a job type now.")
-        run.add_argument("family", choices=passes.runnable())
+        run.add_argument("family", choices=passes.runnable(), help="The job type.")
         run.add_argument("--wait", action="store_true", help="Show its progress until it is done.")
         self.verb("families", self.families, "List the job types and their backlog.")
         setting = self.verb("set", self.set, "Override a job type's interval and throttle.")
-        setting.add_argument("family", choices=sorted(FAMILIES))
+        setting.add_argument("family", choices=sorted(FAMILIES), help="The job type.")
         for name, kind, says in SETTINGS:
             setting.add_argument(
                 f"--{name.replace('_', '-')}",

@@ -16,7 +16,9 @@ class Command(NounCommand):
             ("resync", self.resync, "Make a consumer start over from the store's current state."),
             ("delete", self.delete, "Delete the cursor of a consumer that is no longer used."),
         ):
-            self.verb(verb, handler, description).add_argument("name", metavar="NAME")
+            self.verb(verb, handler, description).add_argument(
+                "name", metavar="NAME", help="The consumer's name, from `feed list`."
+            )
 
     def list(self, options: Options) -> Answer:
         return feed_status.consumers()

@@ -19,9 +19,12 @@ class Command(NounCommand):
         enable = self.verb("enable", self.switch, "Enable a disabled key.")
         check = self.verb("check", self.check_key, "Test that this host can use a key.")
         for verb in (create, rotate, disable, enable, check):
-            verb.add_argument("name", metavar="NAME")
+            verb.add_argument("name", metavar="NAME", help="The KMS key's name.")
         create.add_argument(
-            "--provider", choices=PROVIDERS, type=str.lower, help="Default: OBJSTORE_KMS_PROVIDER."
+            "--provider",
+            choices=PROVIDERS,
+            type=str.lower,
+            help="Where the key is kept; default: OBJSTORE_KMS_PROVIDER.",
         )
         create.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
         rotate.add_argument(

@@ -19,8 +19,12 @@ class Command(NounCommand):
         enable = self.verb("enable", self.enable, "Start logging; the target's policy is extended.")
         disable = self.verb("disable", self.disable, "Stop logging.")
         for verb in (show, enable, disable):
-            verb.add_argument("bucket", metavar="BUCKET")
-        enable.add_argument("target", metavar="TARGET[/PREFIX]")
+            verb.add_argument(
+                "bucket", metavar="BUCKET", help="The bucket whose requests are logged."
+            )
+        enable.add_argument(
+            "target", metavar="TARGET[/PREFIX]", help="The bucket that receives the log files."
+        )
         enable.add_argument("--partition-by", choices=DATE_SOURCES, help="Add folders by date.")
 
     def show(self, options: Options) -> Answer:

@@ -19,17 +19,24 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         verb = self.verb("object", self.shards, "Show each shard's place and last check.")
-        verb.add_argument("bucket")
-        verb.add_argument("key")
-        verb.add_argument("--version-id")
+        verb.add_argument("bucket", help="The bucket's name.")
+        verb.add_argument("key", help="The object's key.")
+        verb.add_argument("--version-id", help="A version other than the current one.")
         verb.add_argument("--verify", action="store_true", help="verify the shards first")
         self.verb("bucket", self.bucket, "Show a bucket's data by redundancy.").add_argument(
-            "bucket"
+            "bucket", help="The bucket's name."
         )
         self.verb("cluster", self.cluster, "Show all data by redundancy.")
         verb = self.verb("what-if", self.what_if, "Show what would be unreadable after a failure.")
         for name, kind in (("--drive", int), ("--node", str), ("--zone", str)):
-            verb.add_argument(name, type=kind, nargs="+", action="extend", default=[])
+            verb.add_argument(
+                name,
+                type=kind,
+                nargs="+",
+                action="extend",
+                default=[],
+                help=f"The {name[2:]}s that fail, by {'id' if kind is int else 'name'}.",
+            )
 
     def shards(self, options: Options) -> Answer:
         version = _version(options["bucket"], options["key"], options["version_id"])

@@ -15,7 +15,7 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         verb = self.verb("preview", self.preview, "Show what a bucket's saved rules would touch.")
-        verb.add_argument("bucket")
+        verb.add_argument("bucket", help="The bucket's name.")
         verb.add_argument(
             "--in-days", type=number(0, MAX_DAYS), default=0, help="Look this far ahead."
         )

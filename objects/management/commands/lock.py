@@ -29,11 +29,19 @@ class Command(NounCommand):
         hold = self.verb("hold", self.hold, "Place a legal hold.")
         unhold = self.verb("unhold", self.hold, "Remove a legal hold.")
         for verb in (show, retain, release, hold, unhold):
-            verb.add_argument("bucket", metavar="BUCKET")
-            verb.add_argument("key", metavar="KEY")
-            verb.add_argument("--version-id", help="Default: the current version.")
-        retain.add_argument("--mode", required=True, choices=MODES, type=str.upper)
-        retain.add_argument("--until", required=True, help="A date or time in ISO 8601; UTC.")
+            verb.add_argument("bucket", metavar="BUCKET", help="The bucket's name.")
+            verb.add_argument("key", metavar="KEY", help="The object's key.")
+            verb.add_argument("--version-id", help="A version other than the current one.")
+        retain.add_argument(
+            "--mode",
+            required=True,
+            choices=MODES,
+            type=str.upper,
+            help="Governance retention can be bypassed; nobody can shorten compliance retention.",
+        )
+        retain.add_argument(
+            "--until", required=True, help="When retention ends: a date or time in ISO 8601; UTC."
+        )
         for verb in (retain, release):
             verb.add_argument(
                 "--bypass-governance", action="store_true", help="Allow weakening the retention."

@@ -33,30 +33,55 @@ class Command(NounCommand):
             help="Take a location that lacks data, and repair what the drives still hold.",
         )
         for verb in (add, change):
-            verb.add_argument("name", metavar="CLASS")
-            verb.add_argument("--storage-policy", default="", help="As in ec-8-4@cold.")
-            verb.add_argument("--option", action="append", default=[], metavar="NAME=VALUE")
+            verb.add_argument("name", metavar="CLASS", help="The storage class, such as GLACIER.")
             verb.add_argument(
-                "--options-file", type=Path, help="A JSON object; use it for secrets."
+                "--storage-policy",
+                default="",
+                help="Keep the data on the drives under this policy, as in ec-8-4@cold.",
             )
-            verb.add_argument("--read-through", action=BooleanOptionalAction)
+            verb.add_argument(
+                "--option",
+                action="append",
+                default=[],
+                metavar="NAME=VALUE",
+                help="An option of the backend; may be repeated.",
+            )
+            verb.add_argument(
+                "--options-file",
+                type=Path,
+                help="A JSON file of backend options; use it for secrets.",
+            )
+            verb.add_argument(
+                "--read-through",
+                action=BooleanOptionalAction,
+                help="Serve reads from the remote tier without a restore.",
+            )
             verb.add_argument(
                 "--immutable",
                 action=BooleanOptionalAction,
                 help="The tier protects its data, so locked versions need no local copy.",
             )
-        self.verb("remove", self.remove, "Remove an unused class.").add_argument("name")
+        self.verb("remove", self.remove, "Remove an unused class.").add_argument(
+            "name", help="The storage class."
+        )
         self.verb("list", self.list, "List the storage classes from hot to cold.")
         problems = self.verb("problems", self.problems, "List damaged copies and failed moves.")
-        problems.add_argument("--limit", type=number(1, 100_000, int), default=100)
+        problems.add_argument(
+            "--limit",
+            type=number(1, 100_000, int),
+            default=100,
+            help="The most rows to show; default %(default)s.",
+        )
         reencode = self.verb("reencode", self.reencode, "Rewrite a bucket under its policy.")
-        reencode.add_argument("bucket")
+        reencode.add_argument("bucket", help="The bucket's name.")
         reencode.add_argument("--storage-policy", help="Set this policy first.")
-        reencode.add_argument("--wait", action="store_true")
+        reencode.add_argument("--wait", action="store_true", help="Show progress until it is done.")
         pin = self.verb("pin", self.pin, "Write a tenant's new data to one drive group.")
-        pin.add_argument("tenant")
-        pin.add_argument("group")
-        self.verb("unpin", self.pin, "Remove a tenant's pin.").add_argument("tenant")
+        pin.add_argument("tenant", help="The tenant's name or account id.")
+        pin.add_argument("group", help="The drive group.")
+        self.verb("unpin", self.pin, "Remove a tenant's pin.").add_argument(
+            "tenant", help="The tenant's name or account id."
+        )
 
     def add(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("name", "storage_policy", "backend", "coldness")}

@@ -32,7 +32,10 @@ class Command(NounCommand):
             verb.add_argument("level", metavar="LEVEL", nargs=count, help=", ".join(LEVELS))
         for verb in (change, trial):
             verb.add_argument("--days", type=int, help="Unread days after which objects move here.")
-            verb.add_argument("--storage-policy", help="As in ec-8-4@cold.")
+            verb.add_argument(
+                "--storage-policy",
+                help="Keep the data on the drives under this policy, as in ec-8-4@cold.",
+            )
             verb.add_argument("--drive-group", help="The bucket's own policy on this group.")
             verb.add_argument("--tier", help="A remote storage class.")
         trial.add_argument(
@@ -42,13 +45,18 @@ class Command(NounCommand):
             help="Look this far ahead, assuming that nothing is read.",
         )
         usage = self.verb("usage", self.usage, "Show bytes per level and by time unread.")
-        usage.add_argument("bucket", metavar="BUCKET", nargs="?")
+        usage.add_argument(
+            "bucket",
+            metavar="BUCKET",
+            nargs="?",
+            help="Only this bucket; default: the whole store.",
+        )
         self._rule_verbs()
         reserve = self.verb("reserve", self.reserve, "Keep other tenants out of a drive group.")
         release = self.verb("release", self.release, "Open a reserved group to all tenants.")
         for verb in (reserve, release):
-            verb.add_argument("group", metavar="GROUP")
-        reserve.add_argument("tenant", metavar="TENANT")
+            verb.add_argument("group", metavar="GROUP", help="The drive group.")
+        reserve.add_argument("tenant", metavar="TENANT", help="The tenant's name or account id.")
         self.verb("reservations", lambda _: reservations.listing(), "List the reserved groups.")
 
     def _rule_verbs(self) -> None:
@@ -56,13 +64,25 @@ class Command(NounCommand):
         add = self.verb("add-rule", self.add_rule, "Add or replace an archive rule of a bucket.")
         remove = self.verb("remove-rule", self.remove_rule, "Remove an archive rule.")
         for verb in (listing, add, remove):
-            verb.add_argument("bucket", metavar="BUCKET")
+            verb.add_argument("bucket", metavar="BUCKET", help="The bucket's name.")
         for verb in (add, remove):
-            verb.add_argument("id", metavar="ID")
-        add.add_argument("--prefix")
-        add.add_argument("--tag", action="append", default=[], metavar="NAME=VALUE")
-        add.add_argument("--archive-days", type=int, help="From 90 to 730.")
-        add.add_argument("--deep-archive-days", type=int, help="From 180 to 730.")
+            verb.add_argument("id", metavar="ID", help="The rule's name.")
+        add.add_argument("--prefix", help="Only objects whose key starts with this.")
+        add.add_argument(
+            "--tag",
+            action="append",
+            default=[],
+            metavar="NAME=VALUE",
+            help="Only objects with this tag; may be repeated.",
+        )
+        add.add_argument(
+            "--archive-days", type=int, help="Unread days before the archive level, from 90 to 730."
+        )
+        add.add_argument(
+            "--deep-archive-days",
+            type=int,
+            help="Unread days before the deep archive level, from 180 to 730.",
+        )
 
     def set(self, options: Options) -> Answer:
         return levels.put(options["level"], **_settings(options), actor=ACTOR)

@@ -35,14 +35,21 @@ class Command(NounCommand):
         purge = self.verb("purge-all", self.purge_all, "Purge all that a CDN has from this store.")
         history = self.verb("purges", self.purges, "List a CDN's latest purges.")
         for verb in (add, change, test, remove, purge, history):
-            verb.add_argument("name", metavar="NAME")
-        add.add_argument("--kind", choices=Cdn.Kind.values, required=True)
+            verb.add_argument("name", metavar="NAME", help="The CDN's name.")
+        add.add_argument(
+            "--kind", choices=Cdn.Kind.values, required=True, help="The cache server or provider."
+        )
         _definition_options(add, is_new=True)
         _definition_options(change, is_new=False)
         remove.add_argument(
             "--force", action="store_true", help="Detach its buckets without purging them."
         )
-        history.add_argument("--limit", type=number(1, 100_000, int), default=50)
+        history.add_argument(
+            "--limit",
+            type=number(1, 100_000, int),
+            default=50,
+            help="The most rows to show; default %(default)s.",
+        )
 
     def _bucket_verbs(self) -> None:
         self.verb("buckets", self.buckets, "List the attached buckets.")
@@ -51,18 +58,26 @@ class Command(NounCommand):
         purge = self.verb("purge", self.purge, "Purge keys, prefixes, or else the whole bucket.")
         presign = self.verb("presign", self.presign, "Make a signed edge URL for an object.")
         for verb in (attach, detach, purge, presign):
-            verb.add_argument("bucket", metavar="BUCKET")
-        attach.add_argument("name", metavar="CDN")
-        attach.add_argument("--host", default="", help="Default: BUCKET.DOMAIN, or as it is.")
+            verb.add_argument("bucket", metavar="BUCKET", help="The bucket's name.")
+        attach.add_argument("name", metavar="CDN", help="The CDN's name, from `cdn list`.")
+        attach.add_argument(
+            "--host",
+            default="",
+            help="The public host name; default: the present one, or BUCKET.DOMAIN.",
+        )
         attach.add_argument(
             "--ttl",
             type=number(0, MAX_TTL_S, int),
             default=service.DEFAULT_TTL_S,
             help="Seconds to cache objects without Cache-Control; default %(default)s.",
         )
-        purge.add_argument("--key", action="append", default=[], help="May be repeated.")
-        purge.add_argument("--prefix", action="append", default=[], help="May be repeated.")
-        presign.add_argument("key", metavar="KEY")
+        purge.add_argument(
+            "--key", action="append", default=[], help="A key to purge; may be repeated."
+        )
+        purge.add_argument(
+            "--prefix", action="append", default=[], help="A prefix to purge; may be repeated."
+        )
+        presign.add_argument("key", metavar="KEY", help="The object's key.")
         presign.add_argument(
             "--access-key", required=True, help="The id of the key whose rights the URL has."
         )
@@ -70,7 +85,7 @@ class Command(NounCommand):
             "--expires",
             type=number(1, MAX_EXPIRES_S, int),
             default=3600,
-            help="Seconds; default %(default)s.",
+            help="The URL's lifetime in seconds; default %(default)s.",
         )
 
     def list_cdns(self, options: Options) -> Answer:
@@ -132,7 +147,7 @@ def _definition_options(verb: ArgumentParser, *, is_new: bool) -> None:
     verb.add_argument(
         "--url",
         action="append",
-        help="Of each Varnish or nginx server; for a provider, another address of its API.",
+        help="The URL of each Varnish or nginx server, or another address of a provider's API.",
     )
     verb.add_argument(
         "--secret-file",
@@ -140,8 +155,14 @@ def _definition_options(verb: ArgumentParser, *, is_new: bool) -> None:
         help="Holds the secret that the edge shares with the store; - is standard input.",
     )
     verb.add_argument("--domain", help="Tenants may attach their buckets at BUCKET.DOMAIN.")
-    verb.add_argument("--scheme", choices=("http", "https"), help="Of public URLs; default https.")
-    verb.add_argument("--port", type=number(0, 65_535, int), help="Of public URLs, if unusual.")
+    verb.add_argument(
+        "--scheme", choices=("http", "https"), help="The scheme of public URLs; default https."
+    )
+    verb.add_argument(
+        "--port",
+        type=number(0, 65_535, int),
+        help="The port of public URLs, if it is not the scheme's.",
+    )
     verb.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
     verb.add_argument(
         "--resource-id", help="The Cloudflare zone, Fastly service or CloudFront distribution."

@@ -21,15 +21,25 @@ class Command(NounCommand):
         retry = self.verb("retry", self.resolve, "Queue a target's dead letters again.")
         discard = self.verb("discard", self.resolve, "Delete a target's dead letters.")
         for verb in (add, remove, dead, failing, test, retry, discard):
-            verb.add_argument("name")
-        add.add_argument("--kind", choices=EventTarget.Kind.values, default="webhook")
+            verb.add_argument("name", help="The event target's name.")
         add.add_argument(
-            "--url", required=True, type=str.strip, help="Of the webhook, Redis or broker."
+            "--kind",
+            choices=EventTarget.Kind.values,
+            default="webhook",
+            help="How events are delivered; default %(default)s.",
+        )
+        add.add_argument(
+            "--url",
+            required=True,
+            type=str.strip,
+            help="The URL of the webhook, Redis server or broker.",
         )
         add.add_argument("--secret", help="Signs webhook requests; generated if omitted.")
         add.add_argument("--token", type=str.strip, help="A webhook's bearer token.")
         add.add_argument(
-            "--format", choices=EventTarget.Format.values, help="Of the messages; default s3."
+            "--format",
+            choices=EventTarget.Format.values,
+            help="The format of the messages; default s3.",
         )
         add.add_argument("--stream", help=f"The Redis stream; default {Destination.stream}.")
         add.add_argument("--task", help="The name of the Celery task.")
@@ -39,10 +49,17 @@ class Command(NounCommand):
             "--update", action="store_true", help="Redefine a target, keeping its queue."
         )
         remove.add_argument(
-            "--force", action="store_true", help="Even if rules name it; discards its events."
+            "--force",
+            action="store_true",
+            help="Remove it even if rules name it, and discard its events.",
         )
         for verb in (dead, failing):
-            verb.add_argument("--limit", type=number(1, 100_000, int), default=100)
+            verb.add_argument(
+                "--limit",
+                type=number(1, 100_000, int),
+                default=100,
+                help="The most rows to show; default %(default)s.",
+            )
 
     def list_targets(self, options: Options) -> Answer:
         return [delivery.status(target) for target in EventTarget.objects.order_by("name")]

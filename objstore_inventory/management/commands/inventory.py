@@ -22,14 +22,24 @@ class Command(NounCommand):
         remove = self.verb("remove", self.remove, "Remove a report. Its files stay.")
         run = self.verb("run", self.run, "Queue a report now.")
         for verb in (listing, add, remove, run):
-            verb.add_argument("bucket", metavar="BUCKET")
+            verb.add_argument(
+                "bucket", metavar="BUCKET", help="The bucket whose objects are listed."
+            )
         for verb in (add, remove, run):
-            verb.add_argument("id", metavar="ID")
-        add.add_argument("destination", metavar="DESTINATION[/PREFIX]")
+            verb.add_argument("id", metavar="ID", help="The report's name.")
+        add.add_argument(
+            "destination",
+            metavar="DESTINATION[/PREFIX]",
+            help="The bucket that receives the reports.",
+        )
         add.add_argument("--prefix", help="List only keys that start with this.")
-        add.add_argument("--all-versions", action="store_true", help="Not only the current ones.")
-        add.add_argument("--weekly", action="store_true", help="On Sundays, instead of daily.")
-        add.add_argument("--parquet", action="store_true", help="Instead of CSV.")
+        add.add_argument(
+            "--all-versions", action="store_true", help="List noncurrent versions too."
+        )
+        add.add_argument(
+            "--weekly", action="store_true", help="Write the report on Sundays instead of daily."
+        )
+        add.add_argument("--parquet", action="store_true", help="Write Parquet instead of CSV.")
         add.add_argument(
             "--fields",
             default=_USUAL_FIELDS,

@@ -22,7 +22,7 @@ class Command(local.Command):
             "--standby", metavar="CELL", help="Keep a copy in this cell of the namespace; or none."
         )
         move = self.verb("move", self.move, "Move a bucket to another cell, in the background.")
-        move.add_argument("name", metavar="NAME")
+        move.add_argument("name", metavar="NAME", help="The bucket's name.")
         what = move.add_mutually_exclusive_group(required=True)
         what.add_argument("--to", metavar="CELL", help="The new home.")
         what.add_argument("--cancel", action="store_true", help="Stop a move before its switch.")

@@ -5,11 +5,11 @@ import sys
 from argparse import BooleanOptionalAction
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
 from core.errors import StoreError
 from core.wording import counted
-from objstore_django.commands import ACTOR, table
+from objstore_django.commands import ACTOR, StoreCommand, table
 from objstore_namespace.importing import start
 from replication.importing import iam_export, progress
 from replication.importing.run import describe
@@ -19,12 +19,14 @@ from replication.report_text import DIFFERS, differs, report_text
 SETTINGS_DIFFER = 4
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     help = "Import buckets from a remote, as a job. Run it again to copy the difference."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("remote")
-        parser.add_argument("buckets", metavar="bucket", nargs="*", help="Default: all buckets.")
+        parser.add_argument("remote", help="The source's name, from `remote list`.")
+        parser.add_argument(
+            "buckets", metavar="bucket", nargs="*", help="A bucket's name; default: all buckets."
+        )
         parser.add_argument(
             "--tenant", help="Owns the buckets; default: the remote's, or `default`."
         )

@@ -45,7 +45,7 @@ class Command(NounCommand):
         self.verb("create", self.create, "Back up the database now, and test the backup.")
         _add_places(self.verb("list", self.list, "Show the backups and the times they cover."))
         verify = self.verb("verify", self.verify, "Test a backup by restoring it to scratch space.")
-        verify.add_argument("id", nargs="?", help="default: the newest backup")
+        verify.add_argument("id", nargs="?", help="the backup's id; default: the newest")
         _add_places(verify)
         parser = self.verb("restore", self.restore, "Restore the database of a stopped store.")
         parser.add_argument(

@@ -41,7 +41,7 @@ class Command(cluster.Command):
         )
         self.verb("token", self.token, "Print a token with which one host can join in 30 minutes.")
         join = self.verb("join", self.join, "Add this host to the cluster that issued the token.")
-        join.add_argument("token")
+        join.add_argument("token", help="The output of `cluster token` on a host of the cluster.")
         join.add_argument("drives", nargs="+", metavar="DRIVE", help="an empty directory per disk")
         for verb in (init, join):
             verb.add_argument(

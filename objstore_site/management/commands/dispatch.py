@@ -9,16 +9,15 @@ import threading
 from types import FrameType
 from typing import Any
 
-from django.core.management.base import BaseCommand
-
 from core.config import config
 from core.observability import logs
+from objstore_django.commands import StoreCommand
 from objstore_site.celery import app
 from storage_nodes.cluster import health
 from workers.runtime import dispatcher
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     """Run the dispatcher and the health loop. Any number of these may run."""
 
     help = "Dispatch due jobs and monitor nodes and drives."

@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
 from core.config import config
-from objstore_django.commands import to_json
+from objstore_django.commands import StoreCommand, to_json
 from objstore_site.hosts.doctor import examine
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     help = (
         "Check servers, keys, clocks, nodes, redundancy, disks, and shared remotes and targets."
         " Exit status 3 on errors."

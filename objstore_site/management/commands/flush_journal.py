@@ -2,16 +2,17 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import CommandError
 
 from activity import daily
 from core.errors import StoreError
 from objstore_backup import archiver
 from objstore_backup.models import BackupState
+from objstore_django.commands import StoreCommand
 from workers.handlers.journaling.journal_flush import flush
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     help = "Copy all committed metadata changes to the drives now."
     requires_system_checks: list[str] = []
 

@@ -39,7 +39,9 @@ class Command(NounCommand):
         )
 
         parser = self.verb("rotate", self._rotate, "Replace a key on every host, or resume that.")
-        parser.add_argument("kind", choices=[kind.value for kind in Kind])
+        parser.add_argument(
+            "kind", choices=[kind.value for kind in Kind], help="Which key to replace."
+        )
         parser.add_argument(
             "--wait",
             type=number(0, _WEEK_S),
@@ -132,7 +134,9 @@ class Command(NounCommand):
 def _add_file(parser: ArgumentParser) -> None:
     # Otherwise `--passphrase SECRET` would be taken for a file's name, and shown in an error.
     parser.allow_abbrev = False
-    parser.add_argument("file", type=Path, metavar="FILE")
+    parser.add_argument(
+        "file", type=Path, metavar="FILE", help="The encrypted file of exported keys."
+    )
     parser.add_argument(
         "--passphrase-file",
         type=Path,

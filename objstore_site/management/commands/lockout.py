@@ -21,7 +21,9 @@ class Command(NounCommand):
     def verbs(self) -> None:
         self.verb("list", self.list, "List lockouts and their expiry times.")
         lift = self.verb("lift", self.lift, "Lift the lockout of a user name or address.")
-        lift.add_argument("who", metavar="NAME|ADDRESS")
+        lift.add_argument(
+            "who", metavar="NAME|ADDRESS", help="A user name or IP address, from `lockout list`."
+        )
 
     def list(self, options: Options) -> Answer:
         return [

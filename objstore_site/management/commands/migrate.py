@@ -12,21 +12,46 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from django.core.management.base import CommandError
+from django.core.management.base import CommandError, CommandParser
 from django.core.management.commands import migrate
 from django.db import OperationalError, connections, transaction
+from django.db.migrations.exceptions import AmbiguityError
+from django.db.migrations.executor import MigrationExecutor
 from psycopg.errors import DeadlockDetected, LockNotAvailable
 
 from objects.maintenance import indexes
+from objstore_django.commands import StoreCommand
 from objstore_site import functions
+from objstore_site.command_line.guard import refuse_with_data
 
 _LOCK_TIMEOUT = "SET LOCAL lock_timeout = '2s'"
 _ATTEMPTS = 30
 _AGAIN_AFTER_S = 2.0
+_HELP = {
+    "app_label": "Migrate only this application; default: all.",
+    "migration_name": "Stop after this migration. A store with data cannot go backward.",
+    "plan": "List the pending migrations without applying them.",
+    "check_unapplied": "Only check: exit with status 1 if migrations are pending.",
+}
 
 
-class Command(migrate.Command):
+class Command(StoreCommand, migrate.Command):
     """All migrations in one transaction: none of ours may be non-atomic."""
+
+    help = "Update the database's schema and functions. `objstore run` does this at every start."
+    hidden_options = StoreCommand.hidden_options | {
+        "--database",
+        "--fake",
+        "--fake-initial",
+        "--noinput",
+        "--prune",
+        "--run-syncdb",
+    }
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        super().add_arguments(parser)
+        for action in parser._actions:
+            action.help = _HELP.get(action.dest, action.help)
 
     def handle(self, *args: Any, **options: Any) -> None:
         for _ in range(_ATTEMPTS):
@@ -47,7 +72,35 @@ class Command(migrate.Command):
             with connections[options["database"]].cursor() as cursor:
                 functions.be_alone(cursor)
                 cursor.execute(_LOCK_TIMEOUT)
+            if harm := _harm(options, only_looks):
+                refuse_with_data(harm)
             super().handle(*args, **options)
             if options["app_label"] is None and not only_looks:
                 functions.install()
                 indexes.ensure()
+
+
+def _harm(options: dict[str, Any], only_looks: bool) -> str:
+    """What these options would destroy; empty for a forward migration."""
+    # Django prunes even with --plan or --check.
+    if options["prune"]:
+        return "`migrate --prune` would delete records of applied migrations"
+    if only_looks:
+        return ""
+    if options["fake"] or options["fake_initial"]:
+        return "a fake migration would make the schema differ from its record"
+    if options["migration_name"] and _goes_backward(options):
+        return "a backward migration would drop tables or columns"
+    return ""
+
+
+def _goes_backward(options: dict[str, Any]) -> bool:
+    app, prefix = options["app_label"], options["migration_name"]
+    executor = MigrationExecutor(connections[options["database"]])
+    try:
+        name = (
+            None if prefix == "zero" else executor.loader.get_migration_by_prefix(app, prefix).name
+        )
+    except (AmbiguityError, KeyError):
+        return False  # Django reports the name, and changes nothing.
+    return any(is_backward for _, is_backward in executor.migration_plan([(app, name)]))

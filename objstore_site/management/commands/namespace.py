@@ -33,13 +33,20 @@ class Command(NounCommand):
         self.verb("token", self.token, "Print a token with which one cell can join, for an hour.")
         join = self.verb("join", self.join, "Make this running, empty store a cell.")
         join.add_argument(
-            "token", metavar="TOKEN", help="Of `namespace token`; - reads it from stdin."
+            "token", metavar="TOKEN", help="The output of `namespace token`; - reads it from stdin."
         )
         _own_options(join)
         self.verb("status", self.status, "Show the cells, this cell's mirrors, and problems.")
         change = self.verb("set", self.set, "Change one cell, or all of them.")
-        change.add_argument("cell", metavar="CELL", nargs="?", help="Default: all cells.")
-        change.add_argument("--address", action="append", metavar="HOST:PORT", help="Replaces all.")
+        change.add_argument(
+            "cell", metavar="CELL", nargs="?", help="The cell to change; default: all cells."
+        )
+        change.add_argument(
+            "--address",
+            action="append",
+            metavar="HOST:PORT",
+            help="An address of the cell. Those given replace all earlier ones.",
+        )
         change.add_argument(
             "--accept-buckets", action=BooleanOptionalAction, help="Whether it gets new buckets."
         )
@@ -51,17 +58,19 @@ class Command(NounCommand):
             ("failover", self.failover, "Make the standbys of a cell's buckets their homes."),
             ("failback", self.failback, "Move the buckets back that failed over from a cell."),
         ):
-            self.verb(name, does, says).add_argument("cell", metavar="CELL")
+            self.verb(name, does, says).add_argument(
+                "cell", metavar="CELL", help="The name of the cell that failed."
+            )
         remove = self.verb("remove", self.remove, "Remove a cell that is shut down for good.")
-        remove.add_argument("cell", metavar="CELL")
+        remove.add_argument("cell", metavar="CELL", help="The cell's name.")
         remove.add_argument(
             "--forget-buckets", action="store_true", help="Free the names of the buckets it had."
         )
         resolve = self.verb(
             "resolve", self.resolve, "Rename a bucket whose name another cell holds."
         )
-        resolve.add_argument("bucket", metavar="NAME")
-        resolve.add_argument("--rename", required=True, metavar="NEW_NAME")
+        resolve.add_argument("bucket", metavar="NAME", help="The bucket's present name.")
+        resolve.add_argument("--rename", required=True, metavar="NEW_NAME", help="Its new name.")
 
     def init(self, options: Options) -> Answer:
         cells.found(options["name"], options["address"] or (), ACTOR)

@@ -14,7 +14,7 @@ from typing import Any
 
 from django.contrib.auth.models import User
 from django.core.management import call_command
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
@@ -23,6 +23,7 @@ from core.config import Config, config, environment
 from core.errors import StoreError
 from core.namespace import JOINED_FILE
 from jobs import partitions
+from objstore_django.commands import StoreCommand
 from objstore_events import targets
 from objstore_events.models import EventTarget
 from objstore_events.senders import Destination
@@ -50,7 +51,7 @@ ACTOR = "make run"
 ADMIN = "admin"
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     """Prepare the database of this home."""
 
     help = "Migrate the database and create the first tenant, access key and console admin"

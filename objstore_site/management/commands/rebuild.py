@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management import call_command
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
 from core.config import config, environment
 from core.errors import ConfigurationError, StoreError
@@ -23,6 +23,7 @@ from core.wording import counted
 from journal.rebuild.rebuilding import rebuild
 from journal.rebuild.report import Report
 from journal.rebuild.server import serve
+from objstore_django.commands import StoreCommand
 from objstore_events.recovery import restore_queue
 from objstore_site.ha import recovery
 from objstore_site.ha.site import Site
@@ -34,7 +35,7 @@ from storage_nodes.node import added_drives
 from storage_nodes.node.identity import IDENTITY
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     help = "Rebuild the metadata from the drives into an empty database"
     requires_system_checks: list[str] = []
 

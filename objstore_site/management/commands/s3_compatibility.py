@@ -2,12 +2,11 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand
-
+from objstore_django.commands import StoreCommand
 from s3 import compat_page
 
 
-class Command(BaseCommand):
+class Command(StoreCommand):
     """`manage.py s3_compatibility > docs/s3-compatibility.md`."""
 
     help = "Print the S3 compatibility page."

@@ -17,22 +17,41 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         self.verb("list", self.list_remotes, "List the remotes.")
-        self.verb("test", self.test, "Test the connection and the key.").add_argument("name")
-        self.verb("remove", self.remove, "Remove an unused remote.").add_argument("name")
+        self.verb("test", self.test, "Test the connection and the key.").add_argument(
+            "name", help="The remote's name."
+        )
+        self.verb("remove", self.remove, "Remove an unused remote.").add_argument(
+            "name", help="The remote's name."
+        )
         add = self.verb("add", self.add, "Register a remote, after testing the connection.")
         for verb in (add, self.verb("set", self.change, "Change a remote's settings.")):
-            verb.add_argument("name")
-            verb.add_argument("--endpoint", metavar="URL", required=verb is add)
-            verb.add_argument("--access-key", required=verb is add)
-            secret = verb.add_mutually_exclusive_group(required=verb is add)
-            secret.add_argument("--secret-key")
-            secret.add_argument(
-                "--secret-key-file", metavar="FILE", dest="secret_key", type=_read_secret
+            verb.add_argument("name", help="The remote's name.")
+            verb.add_argument(
+                "--endpoint", metavar="URL", required=verb is add, help="The URL of its S3 API."
             )
-            verb.add_argument("--region", help="Of a plain S3 server; default us-east-1.")
+            verb.add_argument(
+                "--access-key", required=verb is add, help="An access key at the remote."
+            )
+            secret = verb.add_mutually_exclusive_group(required=verb is add)
+            secret.add_argument(
+                "--secret-key",
+                help="Its secret. Other users can see command lines; prefer --secret-key-file.",
+            )
+            secret.add_argument(
+                "--secret-key-file",
+                metavar="FILE",
+                dest="secret_key",
+                type=_read_secret,
+                help="A file that holds the secret.",
+            )
+            verb.add_argument(
+                "--region", help="The region of a plain S3 server; default us-east-1."
+            )
             verb.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
             verb.add_argument(
-                "--bandwidth", type=bandwidth, help="Per second, such as 10MiB; 0: no limit."
+                "--bandwidth",
+                type=bandwidth,
+                help="The transfer limit per second, such as 10MiB; 0 for none.",
             )
 
     def list_remotes(self, options: Options) -> Answer:

@@ -19,7 +19,7 @@ class Command(NounCommand):
             "verify", self.verify, "Compare both sides; exit status 3 if they differ."
         )
         for verb in (status, failures, verify):
-            verb.add_argument("bucket", nargs="?", help="Default: all buckets.")
+            verb.add_argument("bucket", nargs="?", help="A bucket's name; default: all buckets.")
         verify.add_argument("--repair", action="store_true", help="Queue what a destination lacks.")
         verify.add_argument(
             "--all", action="store_true", help="Include replicas, and objects older than the rules."

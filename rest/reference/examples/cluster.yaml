@@ -30,7 +30,7 @@ responses:
   Promotion: {directory: west, former_directory: east, is_handed_over: true}
   Tolerance: &tolerance {drives: 3, nodes: 1, zones: 1}
   RedundancyLevel: {<<: *tolerance, segments: 40}
-  Segment: {state: coded, needed: 6}
+  Segment: {state: stored, needed: 6}
   Shard: {role: data, drive: 4, node: node-1, zone: rack-1, state: ok}
   UnreadAmount: {from_days: 30, to_days: 90}
   WhatIf: {without_drives: [4], tolerance: &reduced {drives: 2, nodes: 0, zones: 0}, levels: [{<<: *reduced, degraded: true}]}

@@ -38,7 +38,14 @@ class Command(NounCommand):
         register.add_argument(
             "--socket", type=Path, help="Unix socket path; derived from the node name by default"
         )
-        register.add_argument("--drives", nargs="+", type=Path, required=True, metavar="DIR")
+        register.add_argument(
+            "--drives",
+            nargs="+",
+            type=Path,
+            required=True,
+            metavar="DIR",
+            help="One directory for each disk.",
+        )
         register.add_argument("--group", default=DEFAULT_GROUP, help="group of the new drives")
         verify = self.verb(
             "verify",

@@ -16,7 +16,7 @@ from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node import system_disk
 from storage_nodes.policy import DEFAULT_GROUP
 
-_DRIVE_HELP = "number, identity, or path on this host"
+_DRIVE_HELP = "The drive's number, UUID, or path on this host."
 
 
 class Command(NounCommand):
@@ -25,9 +25,13 @@ class Command(NounCommand):
     def verbs(self) -> None:
         self.verb("list", self.list, "All drives with state, weight and space.")
         add = self.verb("add", self.add, "Add an empty directory to a running node on this host.")
-        add.add_argument("path")
+        add.add_argument("path", help="An empty directory on the new disk.")
         add.add_argument("--node", help="default: this host's node with the fewest drives")
-        add.add_argument("--group", default=DEFAULT_GROUP)
+        add.add_argument(
+            "--group",
+            default=DEFAULT_GROUP,
+            help="The drive group to join; default: `%(default)s`.",
+        )
         drain = self.verb("drain", self.drain, "Move all data off a drive or a node.")
         undrain = self.verb("undrain", self.undrain, "Put a drive or a node back into service.")
         for verb in (drain, undrain):
@@ -40,10 +44,12 @@ class Command(NounCommand):
             verb.add_argument("--wait", action="store_true", help="show progress until it is done")
         weight = self.verb("weight", self.weight, "Scale a drive's share of data; 0: nothing new.")
         weight.add_argument("drive", help=_DRIVE_HELP)
-        weight.add_argument("weight", type=number(0, MOST_WEIGHT))
+        weight.add_argument(
+            "weight", type=number(0, MOST_WEIGHT), help="The factor; 1 is the normal share."
+        )
         group = self.verb("group", self.group, "Put a drive into another group.")
         group.add_argument("drive", help=_DRIVE_HELP)
-        group.add_argument("group")
+        group.add_argument("group", help="The drive group's name.")
         clear = self.verb("clear-fence", self.clear_fence, "Let a fenced drive be written again.")
         clear.add_argument("drive", help=_DRIVE_HELP)
         remove = self.verb("remove", self.remove, "Permanently remove a drained or gone drive.")

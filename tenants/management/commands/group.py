@@ -18,9 +18,19 @@ class Command(IamCommand):
 
     def describe_options(self, parser: ArgumentParser, is_new: bool) -> None:
         super().describe_options(parser, is_new)
-        parser.add_argument("--add-user", action="append", metavar="USER")
+        parser.add_argument(
+            "--add-user",
+            action="append",
+            metavar="USER",
+            help="Add a user to the group; may be repeated.",
+        )
         if not is_new:
-            parser.add_argument("--remove-user", action="append", metavar="USER")
+            parser.add_argument(
+                "--remove-user",
+                action="append",
+                metavar="USER",
+                help="Remove a user from the group; may be repeated.",
+            )
 
     def edit(self, actor: Actor, entity: entities.Entity, options: Options) -> Answer:
         for user in options.get("remove_user") or ():

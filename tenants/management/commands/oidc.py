@@ -18,13 +18,18 @@ from tenants.models import ConsoleAccount
 class Command(IamCommand):
     help = "OIDC providers of a tenant, named by their URL, and OIDC log-ins."
     model = OidcProvider
+    NAMED_BY = "URL"
     FIELDS = ("client_ids",)
 
     def verbs(self) -> None:
         super().verbs()
         link = self.verb("link", self.link, "Let an identity log in to a console account.")
-        link.add_argument("username", metavar="USERNAME")
-        link.add_argument("subject", metavar="SUBJECT", help="Empty to remove the link.")
+        link.add_argument("username", metavar="USERNAME", help="The console account's user name.")
+        link.add_argument(
+            "subject",
+            metavar="SUBJECT",
+            help="The identity at the provider; empty to remove the link.",
+        )
 
     def describe_options(self, parser: ArgumentParser, is_new: bool) -> None:
         parser.add_argument(

@@ -16,8 +16,14 @@ class Command(IamCommand):
     FIELDS = ("path", "document", "description", "default_version")
 
     def describe_options(self, parser: ArgumentParser, is_new: bool) -> None:
-        parser.add_argument("--document", type=json_file, required=is_new, metavar="FILE")
-        parser.add_argument("--description")
+        parser.add_argument(
+            "--document",
+            type=json_file,
+            required=is_new,
+            metavar="FILE",
+            help="A JSON file with the policy.",
+        )
+        parser.add_argument("--description", help="What the policy is for.")
         if is_new:
             parser.add_argument("--path", help="Part of its ARN, such as /teams/.")
         else:

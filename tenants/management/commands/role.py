@@ -33,11 +33,15 @@ class Command(IamCommand):
             type=json_file,
             required=is_new,
             metavar="FILE",
-            help="Who may use it.",
+            help="A JSON policy that says who may assume the role.",
         )
-        parser.add_argument("--description")
+        parser.add_argument("--description", help="What the role is for.")
         parser.add_argument(
-            "--max-session", dest="max_session_s", type=duration, metavar="TIME", help="1h to 12h."
+            "--max-session",
+            dest="max_session_s",
+            type=duration,
+            metavar="TIME",
+            help="The longest session, from 1h to 12h.",
         )
 
     def revoke(self, options: Options) -> Answer:

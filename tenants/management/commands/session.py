@@ -15,9 +15,13 @@ class Command(NounCommand):
     help = "Temporary credentials from STS."
 
     def verbs(self) -> None:
-        self.verb("list", self.list, "List those that have not expired.").add_argument("--tenant")
+        self.verb("list", self.list, "List those that have not expired.").add_argument(
+            "--tenant", help="Only those of this tenant."
+        )
         revoke = self.verb("revoke", self.revoke, "Refuse them from the next request on.")
-        revoke.add_argument("id", metavar="ACCESS_KEY")
+        revoke.add_argument(
+            "id", metavar="ACCESS_KEY", help="The temporary access key, from `session list`."
+        )
 
     def list(self, options: Options) -> Answer:
         name = options["tenant"]

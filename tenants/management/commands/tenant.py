@@ -12,21 +12,23 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a tenant; its root key is shown once.")
-        create.add_argument("name", metavar="NAME")
-        create.add_argument("--email")
-        create.add_argument("--display-name")
+        create.add_argument("name", metavar="NAME", help="The new tenant's name.")
+        create.add_argument("--email", help="An address by which ACLs can name the tenant.")
+        create.add_argument("--display-name", help="The owner's name in S3 responses.")
         key_options.add_options(create, with_plain_secret=True)
         self.verb("list", self.list, "List all tenants.")
         show = self.verb("show", self.show, "Show a tenant's limits and usage.")
-        show.add_argument("name", metavar="NAME")
+        show.add_argument("name", metavar="NAME", help="The tenant's name or account id.")
         setting = self.verb("set", self.set, "Set a tenant's quotas or rate limit.")
-        setting.add_argument("name", metavar="NAME")
+        setting.add_argument("name", metavar="NAME", help="The tenant's name or account id.")
         limit_options.add_options(setting)
         for verb, says in (
             ("suspend", "Suspend a tenant, rejecting all its requests."),
             ("resume", "Reactivate a suspended tenant."),
         ):
-            self.verb(verb, self.suspend, says).add_argument("name", metavar="NAME")
+            self.verb(verb, self.suspend, says).add_argument(
+                "name", metavar="NAME", help="The tenant's name or account id."
+            )
 
     def create(self, options: Options) -> Answer:
         # An empty --access-key stands for a generated one here, as an empty --secret-key does.

@@ -20,7 +20,13 @@ class Command(NounCommand):
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a token for a user.")
-        create.add_argument("name", metavar="NAME", nargs="?", default="unnamed")
+        create.add_argument(
+            "name",
+            metavar="NAME",
+            nargs="?",
+            default="unnamed",
+            help="A name that says what the token is for.",
+        )
         create.add_argument("--tenant", help="Name or account id (default: the first tenant).")
         create.add_argument("--user", default=accounts.ROOT, help="User name (default: root).")
         create.add_argument(
@@ -36,9 +42,13 @@ class Command(NounCommand):
             "--buckets", type=_words, default="", help="Comma-separated names (default: all)."
         )
         create.add_argument("--expires-s", type=number(1, TEN_YEARS_S), help="Lifetime in seconds.")
-        self.verb("list", self.list, "List tokens, without secrets.").add_argument("--tenant")
+        self.verb("list", self.list, "List tokens, without secrets.").add_argument(
+            "--tenant", help="Only those of this tenant."
+        )
         revoke = self.verb("revoke", self.revoke, "Revoke a token immediately.")
-        revoke.add_argument("id", metavar="ID", type=UUID)
+        revoke.add_argument(
+            "id", metavar="ID", type=UUID, help="The token's id, from `token list`."
+        )
 
     def create(self, options: Options) -> Answer:
         user = accounts.find_user(options["tenant"] or config().cluster.tenant, options["user"])

@@ -16,7 +16,7 @@ class Command(NounCommand):
     def verbs(self) -> None:
         self.verb("list", self.list, "List the users who have a second factor.")
         reset = self.verb("reset", self.reset, "Let a user log in with the password alone.")
-        reset.add_argument("username")
+        reset.add_argument("username", help="The console account's user name.")
 
     def list(self, options: Options) -> Answer:
         return [

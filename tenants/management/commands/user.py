@@ -16,7 +16,7 @@ class Command(IamCommand):
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a user; its first key is shown once.")
-        create.add_argument("name", metavar="NAME")
+        create.add_argument("name", metavar="NAME", help="The new user's name.")
         create.add_argument("--tenant", required=True, help="Name or account id of its tenant.")
         create.add_argument(
             "--allow",
@@ -25,7 +25,9 @@ class Command(IamCommand):
             help=f"Permissions on the tenant's buckets: {','.join(GRANTS)}.",
         )
         key_options.add_options(create)
-        self.verb("list", self.list, "List users.").add_argument("--tenant")
+        self.verb("list", self.list, "List users.").add_argument(
+            "--tenant", help="Only those of this tenant."
+        )
         self.editing_verbs()
 
     def create(self, options: Options) -> Answer:

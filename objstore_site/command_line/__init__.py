@@ -1,0 +1,1 @@
+"""The list of commands, and what derives from it: help, completion and the reference."""

@@ -1,0 +1,149 @@
+"""Asks this host's processes, the database and the nodes how they are. It changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import psutil
+from django.db import DatabaseError, ProgrammingError, connection, transaction
+
+from core.config import Config
+from core.errors import ConfigurationError, StoreError
+from objects.services.reports import availability
+from objstore_backup import status as backup_status
+from objstore_site.backups import findings as backup_findings
+from objstore_site.processes import listeners, readiness, safety
+from objstore_site.serve import ROLES
+from objstore_site.status.report import Problem, Report, State
+from objstore_site.status.storage import add_storage
+from storage_nodes.cluster import status as cluster_status
+from storage_nodes.node import keyfile
+from storage_nodes.stores.http import HttpNode
+
+_TIMEOUT_S = 8
+_OPTIONAL_ROLES = ("swift", "cell")
+_START = "Start it with `objstore run`, or name another with --home or OBJSTORE_HOME."
+_DOCTOR = "Run `objstore doctor`."
+
+
+def examine(config: Config) -> Report:
+    """The state of the store, also if it is stopped or its database is down."""
+    roles = [role for role in ROLES if readiness.is_running(config, role)]
+    has_runner = _has_runner(config.home)
+    report = Report(home=str(config.home), processes=roles)
+    database_problem = _add_cluster(report, config)
+    if not (roles or has_runner or (report.nodes and report.nodes["up"])):
+        # A database that was named, or is a cluster's, may serve other hosts while this one idles.
+        is_shared = "DATABASE_URL" in config.explicit or config.database.hosts_file
+        stopped = Problem(State.STOPPED, f"No store is running in {config.home}.", _START)
+        problem = database_problem if database_problem and is_shared else stopped
+        return Report(home=report.home, problems=[problem])
+    if database_problem:
+        report.problems.append(database_problem)
+    _add_endpoints(report, config)
+    report.problems += _process_problems(config, roles, has_runner)
+    return report
+
+
+def _has_runner(home: Path) -> bool:
+    """Without touching the runner's lock, which could keep a store from starting."""
+    lock = (home / "run" / "runner.lock").resolve()
+    try:
+        files = psutil.Process(int(lock.read_text())).open_files()
+    except (OSError, ValueError, psutil.Error):
+        return False
+    return any(file.path == str(lock) for file in files)
+
+
+def _process_problems(config: Config, roles: list[str], has_runner: bool) -> Iterator[Problem]:
+    absent = [role for role in ROLES if role not in (*roles, *_OPTIONAL_ROLES)]
+    if has_runner and absent:
+        yield Problem(
+            State.UNAVAILABLE if "gateway" in absent else State.DEGRADED,
+            f"Not running on this host: {', '.join(absent)}.",
+            f"If the store is not starting or stopping, read the logs in {config.home / 'logs'}.",
+        )
+    elif "gateway" in absent:
+        text = "No gateway runs in this home, so the S3 API was not checked."
+        yield Problem(State.WARNING, text, "Run this command on a gateway's host.")
+    if config.redis.url:
+        try:
+            safety.refuse_absent_redis(config)
+        except ConfigurationError as error:
+            yield Problem(State.DEGRADED, error.message, "Start Redis; background jobs need it.")
+
+
+def _add_endpoints(report: Report, config: Config) -> None:
+    if "console" in report.processes and (console := listeners.read(config, "console")):
+        report.console_url = console.url
+    if "gateway" not in report.processes:
+        return
+    gateway = listeners.read(config, "gateway")
+    if gateway is None:
+        text = "The gateway has not recorded its address, so the S3 API was not checked."
+        report.problems.append(Problem(State.WARNING, text, "Restart it with this release."))
+        return
+    report.s3_url = gateway.url
+    as_started = replace(
+        config,
+        s3=replace(config.s3, host=gateway.host, port=gateway.port),
+        tls=replace(config.tls, cert_file=Path(gateway.cert_file) if gateway.cert_file else None),
+    )
+    status, reason = readiness.probe_gateway(as_started, _TIMEOUT_S)
+    # S3 works without Redis, which has its own check.
+    if status != 200 and reason.strip() != "Redis is unreachable":
+        text = f"The S3 gateway is not ready: {'; '.join(reason.strip().splitlines())}."
+        report.problems.append(Problem(State.UNAVAILABLE, text, _DOCTOR))
+
+
+def _add_cluster(report: Report, config: Config) -> Problem | None:
+    """Add what the database and the nodes say, or return why the database cannot be used."""
+    if not config.database.url:
+        return Problem(State.UNAVAILABLE, "The database has not started.", _DOCTOR)
+    try:
+        with transaction.atomic(), connection.cursor() as cursor:
+            cursor.execute(f"SET LOCAL lock_timeout = '{_TIMEOUT_S}s'")
+            cluster = cluster_status.status()
+        _add_service(report, config, cluster)
+    except ProgrammingError:
+        text = "The database is not prepared for this release."
+        return Problem(State.UNAVAILABLE, text, "Run `objstore run` or `objstore prepare_store`.")
+    except DatabaseError as error:
+        reason = str(error).strip().partition("\n")[0]
+        return Problem(State.UNAVAILABLE, f"The database cannot be used: {reason}", _DOCTOR)
+    secret = keyfile.load(config.nodes.key_file).secret
+    add_storage(report, cluster, asyncio.run(_serving_drives(cluster["nodes"], secret)))
+    return None
+
+
+def _add_service(report: Report, config: Config, cluster: dict[str, Any]) -> None:
+    service = availability.current(cluster["stored"])
+    report.service, report.backups = service.summary, backup_status.current().message
+    for one in (*service.members.problems(), *service.problems()):
+        level = State.DEGRADED if one.is_critical else State.WARNING
+        report.problems.append(Problem(level, one.text, one.fix))
+    for finding in backup_findings.check(config):
+        level = State.DEGRADED if finding.level == "error" else State.WARNING
+        report.problems.append(Problem(level, finding.problem, finding.fix))
+
+
+async def _serving_drives(nodes: list[dict[str, Any]], secret: bytes) -> dict[str, Collection[str]]:
+    """The nodes are asked directly, because their rows stay `up` when a whole store stops."""
+    serving: dict[str, Collection[str]] = {}
+
+    async def ask(name: str, address: str) -> None:
+        client = HttpNode(address, secret=secret, timeout_s=_TIMEOUT_S)
+        try:
+            drives = (await client.drives(name))["drives"]
+        except StoreError:
+            return  # It is reported as down.
+        finally:
+            await client.close()
+        serving[name] = {one["uuid"] for one in drives if one["state"] == "serving"}
+
+    await asyncio.gather(*(ask(node["name"], node["address"]) for node in nodes))
+    return serving

@@ -1,0 +1,100 @@
+"""The result of `objstore status`, and its text."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, field
+from enum import StrEnum
+from typing import Any
+
+from core.version import VERSION
+from core.wording import counted
+from storage_nodes.cluster.status_text import size_text
+
+
+class State(StrEnum):
+    """From best to worst."""
+
+    HEALTHY = "healthy"
+    WARNING = "warning"
+    DEGRADED = "degraded"
+    UNAVAILABLE = "unavailable"
+    STOPPED = "stopped"
+
+
+_HEADLINES = {
+    State.HEALTHY: "The store is running and healthy.",
+    State.WARNING: "The store is running, with warnings.",
+    State.DEGRADED: "The store is degraded.",
+    State.UNAVAILABLE: "The store cannot serve all requests.",
+    State.STOPPED: "The store is stopped.",
+}
+_EXIT_STATUSES = {State.DEGRADED: 3, State.UNAVAILABLE: 4, State.STOPPED: 5}
+
+
+@dataclass(frozen=True)
+class Problem:
+    """`level` is the state that this problem puts the store in."""
+
+    level: State
+    problem: str
+    fix: str
+
+
+@dataclass(kw_only=True)
+class Report:
+    """The fields are those of `--json`. What could not be determined is None."""
+
+    home: str
+    version: str = VERSION
+    processes: list[str] = field(default_factory=list)
+    s3_url: str | None = None
+    console_url: str | None = None
+    nodes: dict[str, int] | None = None
+    drives: dict[str, int] | None = None
+    capacity: dict[str, int] | None = None
+    survives: dict[str, int] | None = None
+    service: str | None = None
+    backups: str | None = None
+    problems: list[Problem] = field(default_factory=list)
+
+    @property
+    def state(self) -> State:
+        """The level of the worst problem."""
+        return self._worst_first()[0].level if self.problems else State.HEALTHY
+
+    @property
+    def exit_status(self) -> int:
+        """Zero while everything works, even with warnings."""
+        return _EXIT_STATUSES.get(self.state, 0)
+
+    def to_dict(self) -> dict[str, Any]:
+        """What `--json` prints."""
+        return {"state": self.state, **asdict(self)}
+
+    def to_text(self) -> str:
+        """The state, the facts that are known, and the problems with their fixes."""
+        lines = [_HEADLINES[self.state], ""]
+        lines += [f"{name:<12}{value}" for name, value in self._facts().items() if value]
+        for one in self._worst_first():
+            lines += ["", f"{one.level.capitalize()}: {one.problem}", f"  {one.fix}"]
+        return "\n".join(lines)
+
+    def _worst_first(self) -> list[Problem]:
+        return sorted(self.problems, key=lambda one: -list(State).index(one.level))
+
+    def _facts(self) -> dict[str, str | None]:
+        facts = {"Home": self.home, "S3": self.s3_url, "Console": self.console_url}
+        if self.nodes and self.drives and self.capacity:
+            free, size = (size_text(self.capacity[name]) for name in ("free_bytes", "size_bytes"))
+            disks = counted(self.capacity["disks"], "physical disk")
+            facts["Nodes"] = "{up} of {total} up".format(**self.nodes)
+            facts["Drives"] = f"{self.drives['up']} of {self.drives['total']} up, on {disks}"
+            facts["Space"] = f"{free} free of {size}, before redundancy"
+        if self.survives:
+            count = self.survives["disks"]
+            facts["Redundancy"] = (
+                f"Data survives the loss of {counted(count, 'physical disk')}."
+                if count
+                else "The loss of one physical disk can lose data."
+            )
+        return facts | {"Service": self.service, "Backups": self.backups}

@@ -1,0 +1,104 @@
+"""Interprets the document of `cluster status`. No function here does I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Any
+
+from core.wording import counted
+from objstore_site.status.report import Problem, Report, State
+from storage_nodes.cluster.status_text import journal_line
+
+_MAX_JOURNAL_LAG_S = 300
+_SEE_DRIVES = "`objstore drive list` shows each drive's state and the reason."
+_SEE_CLUSTER = "See `objstore cluster status`."
+_SEE_JOURNAL = "See `objstore jobs list --family journal`."
+
+
+def add_storage(
+    report: Report, cluster: dict[str, Any], serving: dict[str, Collection[str]]
+) -> None:
+    """`serving` has the UUIDs of the working drives of each node that has just answered."""
+    drives = [one for one in cluster["drives"] if one["state"] != "removed"]
+    nodes = {one["node"] for one in drives}
+    down = [
+        one
+        for one in drives
+        if one["state"] in ("gone", "fenced") or one["uuid"] not in serving.get(one["node"], ())
+    ]
+    silent = sorted(nodes - serving.keys())
+    report.nodes = {"up": len(nodes) - len(silent), "total": len(nodes)}
+    report.drives = {"up": len(drives) - len(down), "total": len(drives)}
+    report.capacity = cluster["capacity"]
+    if len(down) == len(drives):
+        report.problems.append(Problem(State.UNAVAILABLE, "No drive is in service.", _SEE_DRIVES))
+    if silent:
+        text = f"No answer from {', '.join(silent)}."
+        report.problems.append(Problem(State.DEGRADED, text, "Run `objstore doctor` for details."))
+    if failed := [str(one["id"]) for one in down if one["node"] in serving]:
+        text = f"Drives that are missing or fenced: {', '.join(failed)}."
+        report.problems.append(Problem(State.DEGRADED, text, _SEE_DRIVES))
+    report.problems += [*_outages(cluster), *_degradation(cluster)]
+
+    # The tolerance is computed from the database, and is too high until that knows of a failure.
+    known_down = {one["name"] for one in cluster["nodes"] if one["state"] == "down"}
+    if all(one["state"] in ("gone", "fenced") or one["node"] in known_down for one in down):
+        report.survives = _survives(cluster)
+    report.problems += _risks(cluster, is_complete=not down)
+
+
+def _shares_disks(cluster: dict[str, Any]) -> bool:
+    present = sum(one["state"] not in ("gone", "removed") for one in cluster["drives"])
+    return bool(cluster["capacity"]["disks"] < present)
+
+
+def _survives(cluster: dict[str, Any]) -> dict[str, int]:
+    """The lower of what new data and stored data survive."""
+    new = cluster["policies"][0]
+    stored = (cluster["stored"]["tolerance"]["drives"], cluster["segments"]["spare_drives"])
+    drives = max(0, min([new["drives"], *(one for one in stored if one is not None)]))
+    # Stored data is only measured in drives. Each that it lacks is taken to cost a whole disk.
+    return {"drives": drives, "disks": max(0, new["disks"] - (new["drives"] - drives))}
+
+
+def _outages(cluster: dict[str, Any]) -> Iterator[Problem]:
+    if count := cluster["segments"]["unreadable"]:
+        text = f"{counted(count, 'segment')} cannot be read, because too many drives are down."
+        yield Problem(State.UNAVAILABLE, text, _SEE_DRIVES)
+    if cluster["full"]:
+        yield Problem(State.UNAVAILABLE, "The store is full.", "Delete objects or add drives.")
+    if cluster["metadata"]["writes_blocked"]:
+        yield Problem(State.UNAVAILABLE, cluster["metadata"]["reason"], "Start a standby.")
+
+
+def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
+    if count := cluster["segments"]["degraded"]:
+        text = f"Shards are missing or damaged in {counted(count, 'segment')}."
+        yield Problem(State.DEGRADED, text, "See `objstore jobs list --family repair`.")
+    if count := cluster["scrub"]["inconsistent"]:
+        text = f"The scrub found {counted(count, 'inconsistent segment')}."
+        yield Problem(State.DEGRADED, text, "Run `objstore cluster verify`.")
+    if not cluster["observed"]["fresh"]:
+        yield Problem(
+            State.DEGRADED, "Node health is stale.", "Check that a dispatcher is running."
+        )
+    if (lag_s := cluster["feed"]["journal_lag_s"]) > _MAX_JOURNAL_LAG_S:
+        text = f"The journal is {lag_s:.0f} s behind the database."
+        yield Problem(State.DEGRADED, text, _SEE_CLUSTER)
+    journal = cluster["stored"]["journal"]
+    if journal["drives"] is None or journal["drives"] < 0:
+        level = State.WARNING if journal["drives"] is None else State.DEGRADED
+        yield Problem(level, journal_line(journal), _SEE_JOURNAL)
+
+
+def _risks(cluster: dict[str, Any], *, is_complete: bool) -> Iterator[Problem]:
+    if _shares_disks(cluster):
+        disks = counted(cluster["capacity"]["disks"], "physical disk")
+        text = f"The drives share {disks}, and drives on the same disk fail together."
+        yield Problem(State.WARNING, text, "Give each drive its own disk for data that matters.")
+    if is_complete and not _survives(cluster)["drives"]:
+        yield Problem(State.WARNING, "Some data has no redundancy.", "Run `objstore doctor`.")
+    for group in cluster["groups"]:
+        if group["full"] and not cluster["full"]:
+            text = f"The drive group {group['name']} is full."
+            yield Problem(State.WARNING, text, "Add drives to it.")

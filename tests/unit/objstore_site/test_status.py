@@ -1,0 +1,72 @@
+"""What `objstore status` concludes from the state of nodes, drives and data."""
+
+import pytest
+
+from objstore_site.status.report import Report
+from objstore_site.status.storage import add_storage
+
+SERVING = {name: {name} for name in "abc"}
+
+
+@pytest.fixture
+def cluster():
+    """Three healthy nodes, each with one drive on its own disk."""
+    return {
+        "policies": [{"drives": 2, "disks": 2}],
+        "metadata": {"writes_blocked": False, "reason": "No standby confirms."},
+        "feed": {"journal_lag_s": 0.0},
+        "full": False,
+        "capacity": {"disks": 3, "size_bytes": 3 << 40, "free_bytes": 1 << 40},
+        "segments": {"degraded": 0, "unreadable": 0, "spare_drives": 2},
+        "stored": {"tolerance": {"drives": 2}, "journal": {"drives": 2}},
+        "scrub": {"inconsistent": 0},
+        "observed": {"fresh": True},
+        "groups": [],
+        "nodes": [{"name": name, "state": "up"} for name in SERVING],
+        "drives": [{"id": name, "uuid": name, "node": name, "state": "active"} for name in SERVING],
+    }
+
+
+def report_of(cluster, serving=SERVING):
+    report = Report(home="/srv/objstore")
+    add_storage(report, cluster, serving)
+    return report
+
+
+@pytest.mark.parametrize(
+    ("part", "change", "state", "exit_status", "text"),
+    [
+        ("segments", {}, "healthy", 0, "survives the loss of 2 physical disks"),
+        ("capacity", {"disks": 1}, "warning", 0, "share 1 physical disk"),
+        ("segments", {"spare_drives": 0}, "warning", 0, "one physical disk can lose data"),
+        ("segments", {"degraded": 2, "spare_drives": 1}, "degraded", 3, "of 1 physical disk."),
+        ("observed", {"fresh": False}, "degraded", 3, "dispatcher"),
+        ("feed", {"journal_lag_s": 900}, "degraded", 3, "900 s behind"),
+        ("stored", {"journal": {"drives": -1}}, "degraded", 3, "cannot be rebuilt"),
+        ("segments", {"degraded": 1, "unreadable": 1}, "unavailable", 4, "cannot be read"),
+        ("metadata", {"writes_blocked": True}, "unavailable", 4, "No standby"),
+    ],
+)
+def test_the_worst_problem_decides_the_state(cluster, part, change, state, exit_status, text):
+    cluster[part] |= change
+
+    report = report_of(cluster)
+
+    assert (report.state, report.exit_status) == (state, exit_status)
+    assert text in report.to_text()
+
+
+def test_no_redundancy_is_promised_until_the_database_knows_of_a_silent_node(cluster):
+    report = report_of(cluster, {"a": {"a"}, "b": {"b"}})
+
+    assert (report.state, report.nodes, report.survives) == (
+        "degraded",
+        {"up": 2, "total": 3},
+        None,
+    )
+
+
+def test_a_node_whose_drives_were_removed_is_not_missed(cluster):
+    cluster["drives"][2]["state"] = "removed"
+
+    assert report_of(cluster, {"a": {"a"}, "b": {"b"}}).state == "healthy"
