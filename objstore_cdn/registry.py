@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import re
 import secrets
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +21,7 @@ from core.errors import (
     InvalidRequest,
     NoSuchEntity,
 )
+from core.wording import counted
 from jobs.catalogue import CDN_PURGE
 from jobs.enqueue import enqueue
 from journal import feed
@@ -29,6 +31,7 @@ from objstore_cdn.clients.http import PurgeFailed
 from objstore_cdn.credentials import SELF_HOSTED, Credentials
 from objstore_cdn.models import Cdn, Purge
 from objstore_cdn.tags import Target
+from objstore_django.dependents import Dependent
 from tenants import accounts, audit
 
 MAX_URLS = 16
@@ -64,16 +67,13 @@ def add(name: str, given: Definition, *, actor: str) -> Cdn:
         raise InvalidArgument(
             "A CDN's name has 1 to 64 letters, digits and characters from ._-", field="name"
         )
-    if given.kind not in kinds.CLIENTS:
-        raise InvalidArgument(f"The kind is one of {', '.join(kinds.CLIENTS)}.", field="kind")
     consumer.lock()
     if Cdn.objects.filter(name=name).exists():
         raise EntityAlreadyExists(f"There is already a CDN named {name}.")
     if not Cdn.objects.exists():
         feed.finish_resync(purges.CONSUMER, feed.begin_resync(purges.CONSUMER))
-    default_url = kinds.CLIENTS[given.kind].default_url
-    cdn = Cdn(name=name, kind=given.kind, urls=[default_url] if default_url else [])
-    _save(cdn, given, Credentials(secret="", link_key=secrets.token_hex(32)))
+    cdn = _new(name, given)
+    cdn.save()
     audit.record(actor, "cdn.add", name, kind=cdn.kind, urls=cdn.urls)
     return cdn
 
@@ -86,7 +86,8 @@ def update(name: str, given: Definition, *, actor: str) -> Cdn:
     if given.kind not in (None, cdn.kind):
         raise InvalidArgument("A CDN's kind cannot be changed. Add another CDN.", field="kind")
     before = cdn.urls, cdn.resource_id
-    _save(cdn, given, Credentials.open(cdn.id, bytes(cdn.secret)))
+    _apply(cdn, given, Credentials.open(cdn.id, bytes(cdn.secret)))
+    cdn.save()
     if (cdn.urls, cdn.resource_id) != before:
         purges.add_everything(cdn, "CDN changed")
     for index in range(len(cdn.urls)):
@@ -119,7 +120,36 @@ def purge_everything(name: str, *, actor: str) -> None:
 
 def send_test(name: str) -> None:
     """Purge an unused key at each URL now; `InvalidRequest` says why that failed."""
-    cdn = find(name)
+    _send_test(find(name))
+
+
+def test_settings(existing: str | None, given: Definition, *, actor: str) -> None:
+    """`send_test` for a new CDN, or for an existing one with these changes, without saving it."""
+    if existing is None:
+        _send_test(_new("", given))
+        return
+    cdn = find(existing)
+    known_urls = set(cdn.urls)
+    _apply(cdn, given, Credentials.open(cdn.id, bytes(cdn.secret)))
+    if not known_urls.issuperset(cdn.urls):
+        # Stored credentials go to a new address, which must leave a trace as an update does.
+        audit.record(actor, "cdn.test", existing, urls=cdn.urls)
+    _send_test(cdn)
+
+
+def dependents(cdn: Cdn) -> Iterator[Dependent]:
+    """What a forced removal affects."""
+    if queued := cdn.purges.filter(state=Purge.State.QUEUED).count():
+        yield Dependent(f"{counted(queued, 'unsent purge')} will be discarded.")
+    for bucket in cdn.attachments.values_list("bucket", flat=True):
+        yield Dependent(
+            f"The bucket {bucket} is detached without a purge, so the CDN may serve its cached"
+            " objects until they expire.",
+            bucket,
+        )
+
+
+def _send_test(cdn: Cdn) -> None:
     try:
         for url in cdn.urls:
             kinds.send(cdn, url, [Target(Purge.Scope.KEY, "", "objstore-purge-test")])
@@ -161,7 +191,16 @@ def status(cdn: Cdn) -> dict[str, Any]:
     }
 
 
-def _save(cdn: Cdn, given: Definition, stored: Credentials) -> None:
+def _new(name: str, given: Definition) -> Cdn:
+    if given.kind not in kinds.CLIENTS:
+        raise InvalidArgument(f"The kind is one of {', '.join(kinds.CLIENTS)}.", field="kind")
+    default_url = kinds.CLIENTS[given.kind].default_url
+    cdn = Cdn(name=name, kind=given.kind, urls=[default_url] if default_url else [])
+    _apply(cdn, given, Credentials(secret="", link_key=secrets.token_hex(32)))
+    return cdn
+
+
+def _apply(cdn: Cdn, given: Definition, stored: Credentials) -> None:
     if given.urls is not None:
         cdn.urls = list(dict.fromkeys(_checked_url(url, cdn.kind) for url in given.urls))
     if given.resource_id is not None:
@@ -184,7 +223,6 @@ def _save(cdn: Cdn, given: Definition, stored: Credentials) -> None:
     )
     _check(cdn, credentials)
     cdn.secret = credentials.seal(cdn.id)
-    cdn.save()
 
 
 def _check(cdn: Cdn, credentials: Credentials) -> None:

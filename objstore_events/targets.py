@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import secrets
+from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 
@@ -13,10 +14,11 @@ from django.db.models import Q, QuerySet
 from urllib3.util import parse_url
 
 from buckets.configuration.notifications import Notifications
-from buckets.models import BucketDocument
+from buckets.models import Bucket, BucketDocument
 from buckets.values import BucketView
 from core import clock
 from core.errors import (
+    BadFormat,
     ConfigurationError,
     DeleteConflict,
     EntityAlreadyExists,
@@ -25,11 +27,13 @@ from core.errors import (
     NoSuchEntity,
 )
 from core.settings.redis_url import RedisAddress
+from core.wording import counted
 from objects.access import authorization
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition
 from objects.store import Store
+from objstore_django.dependents import Dependent
 from objstore_events import fan_out
 from objstore_events.models import EventTarget
 from objstore_events.senders import SENDERS, Destination, Send, SendFailed
@@ -72,10 +76,7 @@ def add(
     if kind == "webhook" and not destination.secret:
         kept = _destination(target).secret if update else ""
         destination = replace(destination, secret=kept or secrets.token_urlsafe(32))
-    sealed = asdict(destination)
-    if not destination.token:
-        del sealed["token"]  # workers of the previous release do not know the field
-    target.secret = keyring().seal(json.dumps(sealed), _binding(target))
+    _seal(target, destination)
     try:
         with transaction.atomic():
             fan_out.start()
@@ -90,6 +91,44 @@ def add(
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already an event target named {name}.") from None
     return target, destination.secret
+
+
+@transaction.atomic
+def change(
+    name: str, *, tenant: str | None = None, format: str | None = None, actor: str, **changes: str
+) -> EventTarget:
+    """Change only what is given. `changes` are fields of `Destination`.
+
+    An empty `tenant` opens the target to all tenants, and an empty `token` removes the token.
+    """
+    target = EventTarget.objects.select_for_update(no_key=True).get(pk=find(name).pk)
+    destination = replace(_destination(target), **changes)
+    target.address = _checked_host(target.kind, destination)
+    target.format = format or target.format
+    if tenant is not None:
+        owner = accounts.find_tenant(tenant) if tenant else None
+        if owner and owner != target.tenant:
+            for bucket in _senders(name):
+                if bucket.tenant_id != owner.id:
+                    raise InvalidArgument(
+                        f"Another tenant's bucket {bucket} sends events to this target.",
+                        field="tenant",
+                    )
+        target.tenant = owner
+    _seal(target, destination)
+    target.save()
+    audit.record(actor, "event_target.update", name, kind=target.kind, address=target.address)
+    return target
+
+
+def public_settings(target: EventTarget) -> dict[str, object]:
+    """The settings that hold no secret. The URL may hold one, in any of its parts."""
+    try:
+        destination = _destination(target)
+    except BadFormat:  # sealed with a lost master key; the target can still be shown and removed
+        return {}
+    shown = {name: getattr(destination, name) for name in ("stream", "task", "queue")}
+    return shown | {"has_token": bool(destination.token)}
 
 
 def check(name: str, kind: str, destination: Destination) -> None:
@@ -126,13 +165,20 @@ def remove(name: str, *, force: bool = False, actor: str) -> None:
     """Without `force`, refused while rules name the target or it has undelivered events."""
     target = find(name)
     if not force:
-        for row in BucketDocument.objects.filter(kind=Notifications.KIND, body__contains=name):
-            if any(rule.target == name for rule in Notifications.loads(row.body).rules):
-                raise DeleteConflict(f"The bucket {row.bucket} sends events to this target.")
+        if bucket := next(_senders(name), None):
+            raise DeleteConflict(f"The bucket {bucket} sends events to this target.")
         if target.delivery_set.exists():
             raise DeleteConflict("The target has undelivered events; force discards them.")
     target.delete()
     audit.record(actor, "event_target.remove", name)
+
+
+def dependents(target: EventTarget) -> Iterator[Dependent]:
+    """What a forced removal affects."""
+    if events := target.delivery_set.count():
+        yield Dependent(f"{counted(events, 'undelivered event')} will be discarded.")
+    for bucket in _senders(target.name):
+        yield Dependent(f"The bucket {bucket} will no longer send events here.", bucket.name)
 
 
 def connect(target: EventTarget) -> AbstractContextManager[Send]:
@@ -141,8 +187,24 @@ def connect(target: EventTarget) -> AbstractContextManager[Send]:
 
 def send_test(name: str) -> None:
     """Send an `s3:TestEvent` now; `InvalidRequest` says why that failed."""
+    _send_test(connect(find(name)))
+
+
+def test_settings(existing: str | None, kind: str, *, actor: str, **given: str) -> None:
+    """`send_test` for a new target, or an existing one with these changes, without saving it."""
+    target = find(existing) if existing else None
+    stored = _destination(target) if target else Destination(url="", secret=secrets.token_hex())
+    kind, destination = target.kind if target else kind, replace(stored, **given)
+    address = _checked_host(kind, destination)
+    if target and destination.url != stored.url:
+        # Stored credentials go to a new address, which must leave a trace as an update does.
+        audit.record(actor, "event_target.test", target.name, address=address)
+    _send_test(SENDERS[kind](f"event target at {address}", destination))
+
+
+def _send_test(connection: AbstractContextManager[Send]) -> None:
     try:
-        with connect(find(name)) as send:
+        with connection as send:
             send(
                 {
                     "Service": "objstore",
@@ -178,6 +240,21 @@ async def configure(
             bucket_changes.unconfigure(found, Notifications)
 
     return await bucket_changes.change(store, found, apply, precondition)
+
+
+def _senders(name: str) -> Iterator[Bucket]:
+    """The buckets that have a rule for this target."""
+    rows = BucketDocument.objects.filter(kind=Notifications.KIND, body__contains=name)
+    for row in rows.select_related("bucket"):
+        if any(rule.target == name for rule in Notifications.loads(row.body).rules):
+            yield row.bucket
+
+
+def _seal(target: EventTarget, destination: Destination) -> None:
+    sealed = asdict(destination)
+    if not destination.token:
+        del sealed["token"]  # workers of the previous release do not know the field
+    target.secret = keyring().seal(json.dumps(sealed), _binding(target))
 
 
 def _destination(target: EventTarget) -> Destination:

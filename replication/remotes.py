@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -19,6 +20,8 @@ from core.errors import (
     NoSuchEntity,
 )
 from core.io import deadline
+from core.wording import counted
+from objstore_django.dependents import Dependent
 from replication import backlog, claims
 from replication.manifest import PROTOCOL, SUBRESOURCE
 from replication.models import Remote
@@ -47,31 +50,24 @@ def change(
     secret_key: str | None = None,
     region: str | None = None,
     tenant: str | None = None,
+    all_tenants: bool = False,
     bandwidth: int | None = None,
     actor: str,
 ) -> Remote:
     """Set what is given. New connection settings are tested first."""
     is_new, old_server = remote._state.adding, claims.server_of(remote.endpoint)
-    if tenant is not None:
+    if all_tenants and tenant is not None:
+        raise InvalidArgument("Give a tenant or all_tenants, not both.")
+    if all_tenants:
+        remote.tenant = None
+    elif tenant is not None:
         remote.tenant = accounts.find_tenant(tenant)
     if bandwidth is not None:
         if bandwidth and not MIN_BANDWIDTH <= bandwidth < 2**62:
             raise InvalidArgument("The bandwidth is at least 64 KiB per second, or 0 for no limit.")
         remote.bandwidth = bandwidth
     if is_new or any((endpoint, access_key, secret_key, region)):
-        remote.endpoint = (endpoint or remote.endpoint).strip().lower().rstrip("/")
-        remote.access_key, remote.region = (
-            (access_key or remote.access_key).strip(),
-            region or remote.region,
-        )
-        secret = (secret_key or ("" if is_new else secret_of(remote))).strip()
-        if not _ENDPOINT.fullmatch(remote.endpoint):
-            raise InvalidArgument(
-                "The endpoint is http://HOST:PORT or https://HOST:PORT, with no path."
-            )
-        if not (secret and _WORD.fullmatch(remote.access_key)):
-            raise InvalidArgument("A remote needs an access key and a secret key.")
-        remote.secret = keyring().seal(secret, f"remote:{remote.id}")
+        _set_connection(remote, endpoint, access_key, secret_key, region)
         probe(remote)
     try:
         with transaction.atomic():
@@ -87,6 +83,39 @@ def change(
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already a remote named {remote.name}.") from None
     return remote
+
+
+def test_settings(existing: str | None, **connection: str) -> str:
+    """Try a new remote, or an existing one with these changes, and say what answered."""
+    remote = find(existing) if existing else Remote(name="under test", region="us-east-1")
+    _set_connection(remote, **connection)
+    may_list = probe(remote)
+    server = "An objstore" if remote.is_objstore else "An S3 server"
+    if may_list:
+        return f"{server} accepted the key and listed its buckets."
+    return f"{server} answered, but does not allow this key to list buckets."
+
+
+def _set_connection(
+    remote: Remote,
+    endpoint: str | None = None,
+    access_key: str | None = None,
+    secret_key: str | None = None,
+    region: str | None = None,
+) -> None:
+    remote.endpoint = (endpoint or remote.endpoint).strip().lower().rstrip("/")
+    remote.access_key, remote.region = (
+        (access_key or remote.access_key).strip(),
+        region or remote.region,
+    )
+    secret = (secret_key or ("" if remote._state.adding else secret_of(remote))).strip()
+    if not _ENDPOINT.fullmatch(remote.endpoint):
+        raise InvalidArgument(
+            "The endpoint is http://HOST:PORT or https://HOST:PORT, with no path."
+        )
+    if not (secret and _WORD.fullmatch(remote.access_key)):
+        raise InvalidArgument("A remote needs an access key and a secret key.")
+    remote.secret = keyring().seal(secret, f"remote:{remote.id}")
 
 
 def _check_claims(remote: Remote) -> None:
@@ -125,6 +154,19 @@ def remove(name: str, *, actor: str) -> None:
     audit.record(actor, "remote.remove", name)
 
 
+def dependents(remote: Remote) -> Iterator[Dependent]:
+    """What uses a remote."""
+    for link in remote.link_set.defer("report"):
+        effect = f"The bucket {link.bucket} replicates to {link.target_bucket} at this remote."
+        yield Dependent(effect, str(link.bucket), blocks=True)
+    if imports := remote.import_set.count():
+        yield Dependent(
+            f"The record of {counted(imports, 'import')} is deleted, and any that is still running"
+            " stops. Imported objects and identities stay, but a later import no longer follows"
+            " their deletion at the source."
+        )
+
+
 def describe(remote: Remote) -> dict[str, Any]:
     shown = ("name", "endpoint", "region", "access_key", "is_objstore", "bandwidth")
     return {name: getattr(remote, name) for name in shown} | {
@@ -132,8 +174,11 @@ def describe(remote: Remote) -> dict[str, Any]:
     }
 
 
-def probe(remote: Remote) -> None:
-    """Find out whether the remote is an objstore; `InvalidRequest` if its key does not work."""
+def probe(remote: Remote) -> bool:
+    """Find out whether the remote is an objstore; `InvalidRequest` if its key does not work.
+
+    Returns whether the key may list buckets.
+    """
     try:
         ask = partial(_ask_protocol, remote.endpoint)
         answer = deadline.call(f"The remote {remote.name}", ask, timeout_s=2 * CONNECT_S)
@@ -148,6 +193,8 @@ def probe(remote: Remote) -> None:
         # A key that may only replicate cannot list buckets, but its signature was accepted.
         if error_code(error) != "AccessDenied":
             raise InvalidRequest(f"Cannot use {remote.endpoint}: {error}") from error
+        return False
+    return True
 
 
 def _ask_protocol(endpoint: str) -> urllib3.BaseHTTPResponse:

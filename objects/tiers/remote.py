@@ -40,6 +40,11 @@ def blob_name(copy_id: UUID, index: int) -> str:
     return f"{copy_id.hex[-2:]}/{copy_id.hex}-{index}"
 
 
+def marker_name(tier_name: str) -> str:
+    """The file that tells a tier's location from an empty mount point."""
+    return f"objstore-tier-{tier_name}"
+
+
 def seal_options(name: str, options: Mapping[str, Any]) -> bytes:
     keyring().prepare()
     return crypto.seal(json.dumps(options).encode(), f"storage-class:{name}")
@@ -67,7 +72,7 @@ class RemoteTier:
         self._backend = backend
         self._options = options
         self._host_key = host_key
-        self._marker = f"objstore-tier-{name}"
+        self._marker = marker_name(name)
         # Threads that hang in one mount must not count against the location that replaces it.
         self._destination = f"tier {name} {options.get('location', '')}".strip()
         # Not every backend is thread-safe, so each call borrows an instance.

@@ -18,6 +18,7 @@ from replication.models import Import
 from replication.remote_client import CLIENT_ERRORS, RemoteClient
 
 PAUSE_S = 3.0
+IDLE = "Following; the next pass starts shortly."
 _OUTAGE_WAIT_S = 10.0
 
 
@@ -32,7 +33,7 @@ def steps(run: Import, client: RemoteClient, services: Services) -> Generator[bo
                 if _must_give_way(run):
                     break
         if not (run.finished or _must_give_way(run)):
-            raise NotYet("Following; the next pass starts shortly.", after_s=PAUSE_S)
+            raise NotYet(IDLE, after_s=PAUSE_S)
 
 
 def _must_give_way(run: Import) -> bool:

@@ -18,6 +18,7 @@ from buckets.values import BucketView
 from core import clock
 from core.config import config
 from core.errors import AccountProblem, BucketAlreadyExists, InvalidRequest, StoreError
+from core.io import deadline
 from core.names import check_bucket_name
 from jobs.catalogue import IMPORT, IMPORT_PASSES
 from jobs.enqueue import enqueue
@@ -43,7 +44,7 @@ from replication.importing.versions import RemoteVersion
 from replication.inventory import Entry, Report
 from replication.models import Import, Remote
 from replication.principal import Principal
-from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient
+from replication.remote_client import ANSWER_S, CLIENT_ERRORS, BadAnswer, RemoteClient
 from tenants import accounts, audit
 from tenants.iam import delegating
 
@@ -162,6 +163,15 @@ def list_buckets(client: RemoteClient) -> list[str]:
             raise BadAnswer("The listing does not end.")
         names += [row["Name"] for row in page.get("Buckets", ())]
     return names
+
+
+def source_buckets(remote: Remote) -> list[str]:
+    """The buckets to choose from. `InvalidRequest` says why they were not listed in time."""
+    try:
+        with closing(RemoteClient(remote)) as client:
+            return deadline.call(remote.endpoint, lambda: list_buckets(client), timeout_s=ANSWER_S)
+    except CLIENT_ERRORS as error:
+        raise InvalidRequest(f"Cannot list the buckets of {remote.name}: {error}") from error
 
 
 def describe(run: Import) -> dict[str, Any]:

@@ -30,8 +30,10 @@ from jobs.models import Job
 from objects.maintenance.indexes import BY_AGE, MOVING, STATE
 from objects.models import RemoteCopy
 from objects.services.tiers import relocation
+from objects.tiers import options as backend_options
 from objects.tiers import remote
 from objstore_django import statements
+from objstore_django.dependents import Dependent
 from storage_nodes.cluster import groups
 from storage_nodes.policy import policy
 from tenants import audit
@@ -39,7 +41,7 @@ from tenants.models import Tenant
 
 MAX_CLASSES = 50
 MAX_COLDNESS = 10_000
-MAX_OPTIONS_BYTES = 64 << 10
+MAX_OPTIONS_BYTES = backend_options.MAX_OPTIONS_BYTES
 # How often a new location is checked again for data that has arrived during the last check.
 _CATCH_UPS = 10
 _LABELS_IN_USE = f"""
@@ -113,7 +115,7 @@ def update(
 
     `accept_missing` takes a location that lacks data, and has `scrub_remote` find out what.
     """
-    row = _registered(name)
+    row = find(name)
     if accept_missing and options is None:
         raise InvalidArgument("Accepting missing data needs the options of a location.")
     is_remote = bool(row.backend)
@@ -126,7 +128,7 @@ def update(
 
     @transaction.atomic
     def save(proof: relocation.Proof | None = None) -> None:
-        _publish(actor, "update", _registered(name), **detail)
+        _publish(actor, "update", find(name), **detail)
         if moves_away or accept_missing:
             relocation.switch(row.name, proof)
         row.save(update_fields=changed if options is None else [*changed, "host_key"])
@@ -157,24 +159,33 @@ def update(
 @transaction.atomic
 def remove(name: str, *, actor: str) -> None:
     """Remove an unused class. A built-in one becomes a plain label again."""
-    row = _registered(name)
-    if level := AccessLevel.objects.filter(tier=row.name).first():
-        raise DeleteConflict(f"The access level {level.name} is mapped to {row.name}.")
-    if RemoteCopy.objects.filter(tier=row).exists():
-        raise DeleteConflict(
-            f"{row.name} still holds remote copies. Those of deleted or moved objects stay for the"
-            " trash period, which `objstore cluster reclaim` ends."
-        )
-    if row.name not in BUILT_IN:
-        if statements.one(_LABELS_IN_USE, name=row.name):
-            raise DeleteConflict(f"Objects or uploads still have the class {row.name}.")
-        rules = BucketDocument.objects.filter(
-            kind=LifecycleConfiguration.KIND, body__contains=f'"storage_class": "{row.name}"'
-        ).first()
-        if rules is not None:
-            raise DeleteConflict(f"A lifecycle rule of {rules.bucket.name} names {row.name}.")
+    row = find(name)
+    if dependent := next((one for one in dependents(row) if one.blocks), None):
+        raise DeleteConflict(dependent.effect)
     _publish(actor, "remove", row)
     row.delete()
+
+
+def dependents(row: StorageClass) -> Iterator[Dependent]:
+    """What uses a class."""
+    for level in AccessLevel.objects.filter(tier=row.name):
+        yield Dependent(f"The access level {level.name} is mapped to {row.name}.", blocks=True)
+    if RemoteCopy.objects.filter(tier=row).exists():
+        yield Dependent(
+            f"{row.name} still holds remote copies. Those of deleted or moved objects stay for the"
+            " trash period, which `objstore cluster reclaim` ends.",
+            blocks=True,
+        )
+    if row.name not in BUILT_IN and statements.one(_LABELS_IN_USE, name=row.name):
+        yield Dependent(f"Objects or uploads still have the class {row.name}.", blocks=True)
+    rules = BucketDocument.objects.filter(
+        kind=LifecycleConfiguration.KIND, body__contains=f'"storage_class": "{row.name}"'
+    )
+    for bucket in rules.values_list("bucket__name", flat=True):
+        effect = f"A lifecycle rule of {bucket} names {row.name}."
+        if row.name in BUILT_IN:
+            effect += " It will only label objects, and no longer move them."
+        yield Dependent(effect, bucket, blocks=row.name not in BUILT_IN)
 
 
 @transaction.atomic
@@ -271,7 +282,8 @@ def _check_vacant(name: str) -> None:
         raise InvalidArgument(f"At most {MAX_CLASSES} storage classes can be registered.")
 
 
-def _registered(name: str) -> StorageClass:
+def find(name: str) -> StorageClass:
+    """The registered class. Raises `NoSuchEntity`."""
     row = StorageClass.objects.filter(name=_normalized(name)).first()
     if row is None:
         raise NoSuchEntity(f"The storage class {name} is not registered.")
