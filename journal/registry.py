@@ -54,6 +54,7 @@ TABLES = (
     Table("audit", "audit"),
     Table("default_policy"),
     Table("cluster_setting"),
+    Table("backup_settings", secret=("options",)),
     Table("daily_traffic", ignore=("requests", "bytes_in", "bytes_out")),
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),

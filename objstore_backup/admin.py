@@ -2,7 +2,7 @@
 
 from django.contrib import admin
 
-from objstore_backup.models import Backup, BackupState
+from objstore_backup.models import Backup, BackupSettings, BackupState
 from objstore_django.admin_base import ReadOnlyAdmin
 
 
@@ -18,3 +18,10 @@ class BackupAdmin(ReadOnlyAdmin):
 class BackupStateAdmin(ReadOnlyAdmin):
     list_display = ("destination", "attempted", "archived", "error", "wal_error", "unavailable")
     search_fields = ("destination",)
+
+
+@admin.register(BackupSettings)
+class BackupSettingsAdmin(ReadOnlyAdmin):
+    list_display = ("id", "destination", "enabled", "interval_s", "keep_s", "keep_at_most")
+    search_fields = ("destination",)
+    exclude = ("options",)

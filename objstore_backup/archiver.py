@@ -20,6 +20,7 @@ from objstore_backup.names import WalRange
 from objstore_backup.postgres import primary as primaries
 from objstore_backup.postgres import programs
 from objstore_backup.postgres.primary import Primary
+from objstore_backup.settings import effective
 
 log = logging.getLogger(__name__)
 
@@ -37,7 +38,7 @@ def archive_new_wal(check: Check) -> None:
         state = BackupState.load()
         if not is_held:
             return
-        if not state.chain or not config().backup.enabled:
+        if not state.chain or not effective().enabled:
             # Patroni creates the slot whether or not anything is archived.
             primary.drop_slot()
             BackupState.objects.exclude(chain="").update(chain="", archived=None, wal_error="")

@@ -11,7 +11,6 @@ from django.db import DatabaseError
 from django.db.models import F
 from django.db.models.functions import Now
 
-from core.config import config
 from core.errors import BackupError, BackupUnavailable, StoreError
 from jobs.step import NotYet
 from objstore_backup import archiver, envelope, maintenance, names, restore_test
@@ -22,6 +21,7 @@ from objstore_backup.models import Backup, BackupState
 from objstore_backup.postgres import primary as primaries
 from objstore_backup.postgres import programs
 from objstore_backup.postgres.primary import Primary
+from objstore_backup.settings import effective
 
 LOCK_WAIT_S = 3600.0
 # The first checkpoint may take long on a busy server.
@@ -79,7 +79,7 @@ def _create(primary: Primary, check: Check, *, is_scheduled: bool) -> Entry:
                 BackupState.change(destination=destination.description)
             # Old WAL comes first: it may have a gap, which this backup has to be behind.
             archiver.catch_up(primary, destination, check)
-            chain = archiver.begin_chain(primary) if config().backup.enabled else ""
+            chain = archiver.begin_chain(primary) if effective().enabled else ""
         backup_id = names.new_id(primary.now())
         try:
             manifest = _copy(primary, destination, backup_id, chain, timeline, check)

@@ -7,7 +7,6 @@ from contextlib import suppress
 from django.db import transaction
 from django.db.models.functions import Now
 
-from core.config import config
 from core.errors import BackupDamaged
 from objstore_backup import catalog as catalogs
 from objstore_backup import envelope, names, retention
@@ -15,6 +14,7 @@ from objstore_backup.catalog import Catalog, Entry
 from objstore_backup.destinations.base import Check, Destination
 from objstore_backup.models import Backup, BackupState
 from objstore_backup.postgres.primary import Primary
+from objstore_backup.settings import effective
 
 # Held by whoever writes, tests or deletes base backups.
 LOCK = "base"
@@ -25,7 +25,7 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
     # Before the listing, which then has at least the WAL that this row knows of.
     state = BackupState.load()
     catalog = catalogs.read(destination)
-    expired = retention.expired(catalog, config().backup, primary.now(), state.chain)
+    expired = retention.expired(catalog, effective(), primary.now(), state.chain)
     # The proof that a backup is the last good one may be on a drive that is away.
     is_proven = any(entry.state == catalogs.VERIFIED for entry in catalog.entries)
     if expired and (is_proven or not destination.unreachable):

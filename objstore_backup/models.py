@@ -1,4 +1,4 @@
-"""The progress of backups, and a copy of the catalog for monitoring.
+"""The settings and progress of backups, and a copy of the catalog for monitoring.
 
 The destination is the authority on which backups exist; a restore reads none of these rows.
 """
@@ -73,3 +73,24 @@ class BackupState(models.Model):
     def change(cls, **columns: object) -> None:
         """Update only these columns: the base backup and the archiver run at the same time."""
         cls.objects.update(**columns)
+
+
+class BackupSettings(models.Model):
+    """What an operator has saved for all hosts. At most one row; empty columns set nothing."""
+
+    id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
+    destination = models.TextField(blank=True, default="", help_text="A storage backend")
+    # The backend's options as JSON, encrypted with the master key.
+    options = models.BinaryField(default=b"", editable=False)
+    enabled = models.BooleanField(null=True)
+    interval_s = models.IntegerField(null=True)
+    keep_s = models.IntegerField(null=True)
+    keep_at_most = models.IntegerField(null=True)
+
+    class Meta:
+        db_table = "backup_settings"
+        verbose_name_plural = "backup settings"
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="backup_settings_one_row")]
+
+    def __str__(self) -> str:
+        return "Backup settings"

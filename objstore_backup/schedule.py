@@ -5,13 +5,13 @@ from __future__ import annotations
 import logging
 from datetime import datetime, timedelta
 
-from core.config import config
 from core.errors import BackupUnavailable, StoreError
 from objstore_backup import base_backup, maintenance
 from objstore_backup.destinations.base import Check
 from objstore_backup.destinations.opening import open_destination, uses_drives
 from objstore_backup.models import Backup, BackupState
 from objstore_backup.postgres import primary as primaries
+from objstore_backup.settings import effective, saved
 from objstore_django import statements
 
 log = logging.getLogger(__name__)
@@ -24,13 +24,17 @@ REMOTE_UPKEEP_S = 900.0
 
 def tick(check: Check) -> None:
     """Do what is due. Failures are recorded in `BackupState`, and raised."""
-    if not config().backup.enabled:
+    if not effective().enabled:
         return
     state, now = BackupState.load(), statements.one("SELECT now()")
     is_fresh = state.maintained and abs(now - state.maintained).total_seconds() < REMOTE_UPKEEP_S
     try:
         # First, so that a backup that was lost is replaced, and expired ones make room.
-        if state.destination and (uses_drives() or not is_fresh) and not _maintain(state, check):
+        if (
+            state.destination
+            and (uses_drives(saved()) or not is_fresh)
+            and not _maintain(state, check)
+        ):
             return
     except (StoreError, OSError) as error:
         BackupState.change(maintenance_error=getattr(error, "message", str(error)))
@@ -44,7 +48,7 @@ def tick(check: Check) -> None:
 
 def is_due(state: BackupState, now: datetime) -> bool:
     """Whether to take a base backup now."""
-    settings = config().backup
+    settings = effective()
     if state.attempted is None:
         # A restored database has a destination, and archives no WAL until its next base backup.
         if not state.destination and (now - state.created).total_seconds() < settings.first_after_s:

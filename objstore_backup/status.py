@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.config import config
 from core.observability import metrics
 from objstore_backup.models import Backup, BackupState
+from objstore_backup.settings import effective
 from objstore_django import statements
 
 OFF, UNAVAILABLE, PENDING, OK, OVERDUE = "off", "unavailable", "pending", "ok", "overdue"
@@ -32,7 +32,7 @@ class Status:
 
 
 def current() -> Status:
-    settings = config().backup
+    settings = effective()
     if not settings.enabled:
         return Status(state=OFF, message="Scheduled backups are turned off.")
     now, row = statements.one("SELECT now()"), BackupState.objects.first()

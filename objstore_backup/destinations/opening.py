@@ -10,6 +10,7 @@ from core.config import config
 from core.errors import InvalidArgument, StoreError
 from journal.rebuild.directories import Directory
 from journal.rebuild.remote import RemoteHost
+from objstore_backup import settings
 from objstore_backup.destinations.base import Destination
 from objstore_backup.destinations.drive_access import (
     DriveFiles,
@@ -19,16 +20,19 @@ from objstore_backup.destinations.drive_access import (
 )
 from objstore_backup.destinations.drives import DRIVES, ClusterDrives, ReadOnlyDrives
 from objstore_backup.destinations.storage import StorageDestination
+from objstore_backup.models import BackupSettings
 from storage_nodes.node import keyfile
 
 
-def uses_drives() -> bool:
-    return config().backup.destination == DRIVES
+def uses_drives(saved: BackupSettings | None = None) -> bool:
+    """Whether backups go to the drives. Without `saved`, this host's copy of it decides."""
+    return settings.effective(saved or settings.read_copy()).destination == DRIVES
 
 
 def open_destination() -> closing[Destination]:
     """The destination of a running store."""
-    return closing(ClusterDrives() if uses_drives() else _storage())
+    saved = settings.saved()
+    return closing(ClusterDrives() if uses_drives(saved) else storage_destination(saved))
 
 
 def find_backups(
@@ -40,7 +44,7 @@ def find_backups(
     at the `nodes`: URLs of running node daemons or of `objstore rebuild --serve`.
     """
     if not uses_drives():
-        return closing(_storage())
+        return closing(storage_destination(settings.read_copy()))
     drives: list[DriveFiles] = [*map(LocalDrive, paths), *map(OpenedDrive, opened)]
     clients = [NodeClient(url.strip()) for url in nodes]
     try:
@@ -71,5 +75,8 @@ def _drives_at(client: NodeClient) -> Sequence[DriveFiles]:
             ) from None
 
 
-def _storage() -> Destination:
-    return StorageDestination(config().backup, keyfile.load(config().nodes.key_file).cluster)
+def storage_destination(saved: BackupSettings) -> StorageDestination:
+    """The destination, if it is not the drives. It connects on first use."""
+    options = settings.open_options(saved) if settings.uses_saved_destination(saved) else None
+    cluster = keyfile.load(config().nodes.key_file).cluster
+    return StorageDestination(settings.effective(saved), cluster, options)

@@ -16,6 +16,7 @@ from core.config import Backups
 from core.errors import BackupDamaged, BackupError
 from core.io import deadline
 from objects.tiers.backends.opening import open_storage
+from objects.tiers.options import describe
 from objstore_backup import envelope, scratch
 from objstore_backup.destinations.base import Destination
 from storage_nodes.formats.shard_name import BackupName
@@ -30,26 +31,32 @@ _MARKER = "objstore-backups"
 class StorageDestination(Destination):
     """Each cluster has a folder of its own, so several can share a location."""
 
-    def __init__(self, settings: Backups, cluster: UUID) -> None:
+    def __init__(
+        self, settings: Backups, cluster: UUID, saved_options: dict[str, Any] | None = None
+    ) -> None:
         super().__init__()
         self._folder = str(cluster)
         self._storage: Storage | None = None
         self._is_present = False
-        if settings.destination.startswith("/"):
-            self._backend, self._options = "filesystem", {"location": settings.destination}
+        self.marker = self._path(_MARKER)
+        if saved_options is not None:
+            self.backend, self.options = settings.destination, saved_options
+            self.description = _describe_saved(self.backend, saved_options)
+        elif settings.destination.startswith("/"):
+            self.backend, self.options = "filesystem", {"location": settings.destination}
             self.description = settings.destination
         else:
-            self._backend, self._options = settings.destination, _read_options(settings)
+            self.backend, self.options = settings.destination, _read_options(settings)
             keys = ("host", "bucket_name", "azure_container", "root_path", "location")
-            place = [str(self._options[key]) for key in keys if self._options.get(key)]
-            self.description = " ".join([self._backend, *place])
+            place = [str(self.options[key]) for key in keys if self.options.get(key)]
+            self.description = " ".join([self.backend, *place])
 
     def prepare(self) -> None:
         def mark(storage: Storage) -> None:
             if isinstance(storage, FileSystemStorage) and not Path(storage.location).is_dir():
                 raise BackupError(f"The backup directory {storage.location} does not exist.")
-            if not storage.exists(self._path(_MARKER)):
-                storage.save(self._path(_MARKER), ContentFile(b"objstore database backups\n"))
+            if not storage.exists(self.marker):
+                storage.save(self.marker, ContentFile(b"objstore database backups\n"))
 
         self._call(mark)
 
@@ -101,7 +108,7 @@ class StorageDestination(Destination):
         return bytes(content)
 
     def _require_present(self) -> None:
-        if not self._is_present and not self._call(lambda one: one.exists(self._path(_MARKER))):
+        if not self._is_present and not self._call(lambda one: one.exists(self.marker)):
             raise BackupError(
                 f"{self.description} has no folder {self._folder} with this store's backups. Is it"
                 " mounted? To start afresh there, run `objstore backup create`."
@@ -114,7 +121,7 @@ class StorageDestination(Destination):
     def _call(self, operation: Callable[[Storage], T]) -> T:
         def run() -> T:
             if self._storage is None:
-                self._storage = open_storage(self._backend, self._options)
+                self._storage = open_storage(self.backend, self.options)
             with getattr(self._storage, "interruptible", nullcontext)():
                 return operation(self._storage)
 
@@ -127,6 +134,15 @@ class StorageDestination(Destination):
             raise BackupError(
                 f"The backup destination {self.description} failed: {type(error).__name__}: {error}"
             ) from error
+
+
+def _describe_saved(backend: str, options: dict[str, Any]) -> str:
+    """It names the server too: a new description is what starts a new chain of backups."""
+    shown = describe(backend, options)["public_options"]
+    server = ("endpoint_url", "account_name", "params.username", "host", "params.port")
+    keys = (*server, "bucket_name", "azure_container", "root_path", "location")
+    place = [str(shown[key]) for key in keys if shown.get(key)]
+    return " ".join(place if backend == "filesystem" else [backend, *place])
 
 
 def _read_options(settings: Backups) -> dict[str, Any]:

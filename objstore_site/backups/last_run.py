@@ -21,7 +21,9 @@ _KEYS = ("backup.destination", "backup.options_file")
 def record(current: Config) -> None:
     """Called by the runner, which holds the home's lock."""
     values = (current.backup.destination, str(current.backup.options_file or ""))
-    replace_durably(_file(current), json.dumps(dict(zip(_KEYS, values, strict=True))) + "\n")
+    is_default = values[0] == "drives" and "OBJSTORE_BACKUP_DESTINATION" not in current.explicit
+    recorded = dict(zip(_KEYS, values, strict=True)) | {"is_default": is_default}
+    replace_durably(_file(current), json.dumps(recorded) + "\n")
 
 
 def apply() -> None:
@@ -43,7 +45,9 @@ def apply() -> None:
         raise ConfigurationError(
             f"{file} cannot be read ({error}). Set {names[_KEYS[0]]}."
         ) from None
-    apply_flags(unset)
+    # As a flag, the default would override a destination that was saved in the dashboard.
+    if not recorded.get("is_default"):
+        apply_flags(unset)
 
 
 def _file(current: Config) -> Path:

@@ -15,6 +15,7 @@ from core import crypto, failpoints
 from core.errors import BadFormat
 from kms.models import KmsKey
 from kms.providers.base import LOCAL
+from objstore_backup.models import BackupSettings
 from objstore_cdn.models import Cdn
 from objstore_events.models import EventTarget
 from objstore_namespace.models import Namespace
@@ -46,6 +47,7 @@ COLUMNS = (
     SealedColumn(Cdn, "secret", "access-key:cdn:{}"),
     SealedColumn(SecondFactor, "secret", "second-factor:{}", "user_id"),
     SealedColumn(StorageClass, "options", "storage-class:{}", "name"),
+    SealedColumn(BackupSettings, "options", "backup-options"),
     SealedColumn(TempUrlKey, "secret", "temp-url-key:{}"),
     SealedColumn(Namespace, "secret", "namespace:{}"),
     SealedColumn(KmsKey, "versions", "kms-key"),

@@ -15,7 +15,7 @@ from workers.runtime.context import Context
 log = logging.getLogger(__name__)
 
 
-def run_round(work: Callable[[Check], None], context: Context) -> None:
+def run_round(work: Callable[[Check], object], context: Context) -> None:
     """Run `work` until it ends, the lease is lost or the worker stops.
 
     An expected failure does not fail the job, because a failed job would hold up the schedule. It

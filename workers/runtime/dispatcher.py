@@ -20,6 +20,7 @@ from core import clock, failpoints
 from core.config import config
 from jobs import queries
 from jobs.catalogue import FAMILIES, LONGEST_WAIT_S
+from objstore_backup import settings as backup_settings
 from objstore_django import statements
 from workers.runtime.gauges import Gauges
 from workers.runtime.tasks import Due, lying, publish
@@ -65,6 +66,8 @@ class Dispatcher:
         if clock.monotonic() >= self._sweep_at:
             self._sweep_at = clock.monotonic() + SWEEP_EVERY_S
             sent += self.sweep()
+            # Here, because every host runs a dispatcher, while a job runs on only one of them.
+            backup_settings.refresh_copy()
         return sent
 
     def sweep(self) -> int:

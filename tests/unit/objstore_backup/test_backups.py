@@ -14,8 +14,8 @@ from django.db import connection
 from core.config import config, override
 from core.errors import BackupDamaged, BackupError, BackupUnavailable
 from core.observability import metrics
-from objstore_backup import archiver, base_backup, catalog, restore_test, schedule, status
-from objstore_backup.destinations.opening import open_destination
+from objstore_backup import archiver, base_backup, catalog, control, restore_test, schedule, status
+from objstore_backup.destinations.opening import find_backups, open_destination
 from objstore_backup.models import Backup, BackupState
 from objstore_backup.postgres import recovery
 from objstore_django import statements
@@ -264,3 +264,24 @@ def test_a_new_store_waits_and_only_a_possible_backup_becomes_overdue(server):
     assert metrics.backup_overdue.values == {(): 0}
     assert (status.current().state, slots()) == ("unavailable", 0)
     assert "other databases: other" in status.current().message
+
+
+def test_a_saved_destination_takes_over_and_is_found_without_the_database(server, place):
+    (place / "saved").mkdir()
+    with override(replace(config(), home=place)):
+        earlier = base_backup.create(go_on)
+        control.set_destination("filesystem", {"location": str(place / "saved")}, actor="test")
+        schedule.tick(go_on)
+        moment = note("after the change")
+        archiver.archive_new_wal(go_on)
+        assert notes_at(moment) == ["after the change"]
+        assert control.overview()["last_destination"] == str(place / "saved")
+
+        connection.close()
+        server.stop()
+        with find_backups() as found:
+            (entry,) = catalog.read(found).entries
+        assert entry.id != earlier.id
+        given = replace(config(), explicit=frozenset({"OBJSTORE_BACKUP_DESTINATION"}))
+        with override(given), find_backups() as found:
+            assert [one.id for one in catalog.read(found).entries] == [earlier.id]

@@ -7,7 +7,7 @@ from typing import Any
 
 from jobs.catalogue import BACKUP
 from jobs.step import Step
-from objstore_backup import schedule
+from objstore_backup import base_backup, control, schedule
 from workers.helpers.backups import run_round
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -16,5 +16,5 @@ from workers.runtime.registry import handles
 @handles(BACKUP)
 def backup(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """A base backup is one step: it cannot be resumed."""
-    run_round(schedule.tick, context)
+    run_round(base_backup.create if subject == control.REQUESTED else schedule.tick, context)
     yield Step(done=1)
