@@ -12,6 +12,12 @@ from objstore_cdn.models import Attachment, Cdn, Purge
 from objstore_cdn.origin import MAX_TTL_S
 from rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
 from rest.fields import AnyCaseChoice, Key
+from rest.integrations import (
+    ConnectionResultSerializer,
+    DependentsSerializer,
+    TrialSerializer,
+    dependents_response,
+)
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape, Text
@@ -44,6 +50,10 @@ class CdnSettingsSerializer(Shape):
 class NewCdnSerializer(CdnSettingsSerializer):
     name = serializers.CharField(max_length=64)
     kind = AnyCaseChoice(Cdn.Kind.values)
+
+
+class CdnTrialSerializer(TrialSerializer, CdnSettingsSerializer):
+    kind = AnyCaseChoice(Cdn.Kind.values, required=False, help_text="Of a new CDN.")
 
 
 class PurgeBacklogSerializer(Shape):
@@ -149,6 +159,29 @@ class CdnTestView(ApiView):
         """Send a harmless purge now."""
         registry.send_test(name)
         return Response(status=204)
+
+
+@route("cdns/<str:name>/dependents")
+class CdnDependentsView(ApiView):
+    @extend_schema(summary="List what depends on a CDN", responses=DependentsSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """What its removal would affect, and what prevents that."""
+        return dependents_response(registry.dependents(registry.find(name)))
+
+
+@route("connection-tests/cdns")
+class CdnTrialView(ApiView):
+    @extend_schema(
+        summary="Test a CDN's settings",
+        request=CdnTrialSerializer,
+        responses=ConnectionResultSerializer,
+    )
+    def post(self, request: Request) -> Response:
+        """Send a harmless purge to each URL from the console's host. Nothing is saved."""
+        given = self.body(CdnTrialSerializer)
+        existing = given.pop("existing")
+        registry.test_settings(existing, registry.Definition(**given), actor=self.identity.actor)
+        return Response({"detail": "The CDN accepted the purge."})
 
 
 @route("cdns/<str:name>/purges")

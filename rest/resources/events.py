@@ -21,6 +21,12 @@ from objstore_events import delivery, replay, targets
 from objstore_events.models import EventTarget
 from objstore_events.senders import Destination
 from rest.configuration import Change, Json, Storage, part
+from rest.integrations import (
+    ConnectionResultSerializer,
+    DependentsSerializer,
+    TrialSerializer,
+    dependents_response,
+)
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape, Text
@@ -43,6 +49,28 @@ class NewEventTargetSerializer(DestinationSerializer):
     name = serializers.CharField(max_length=64)
 
 
+class DestinationChangeSerializer(Shape):
+    url = serializers.CharField(required=False, max_length=2048)
+    secret = Text(required=False, max_length=256, help_text="Signs a webhook's requests.")
+    token = serializers.CharField(
+        required=False, allow_blank=True, max_length=4096, help_text="Empty for none."
+    )
+    stream = serializers.CharField(required=False, max_length=256)
+    task = serializers.CharField(required=False, max_length=256)
+    queue = serializers.CharField(required=False, max_length=256)
+
+
+class EventTargetChangeSerializer(DestinationChangeSerializer):
+    tenant = serializers.CharField(required=False, allow_blank=True, help_text="Empty for all.")
+    format = serializers.ChoiceField(EventTarget.Format.values, required=False)
+
+
+class EventTargetTrialSerializer(TrialSerializer, DestinationChangeSerializer):
+    kind = serializers.ChoiceField(
+        EventTarget.Kind.values, default="webhook", help_text="Of a new target."
+    )
+
+
 class EventTargetSerializer(Shape):
     name = Text()
     kind = Text()
@@ -56,6 +84,9 @@ class EventTargetSerializer(Shape):
     lag_s = serializers.FloatField()
     last_error = Text(allow_blank=True)
     secret = Text(required=False, allow_null=True, help_text="Only when the target is saved.")
+    settings = serializers.DictField(
+        required=False, help_text="When one target is read: stream, task, queue and has_token."
+    )
     warning = Text(required=False, help_text="When a target for all tenants is saved.")
 
     def to_representation(self, instance: EventTarget) -> Json:
@@ -134,7 +165,8 @@ class EventTargetView(ApiView):
     @extend_schema(summary="Describe an event target", responses=EventTargetSerializer)
     def get(self, request: Request, name: str) -> Response:
         """One target, with its backlog."""
-        return Response(delivery.status(targets.find(name)))
+        target = targets.find(name)
+        return Response(delivery.status(target) | {"settings": targets.public_settings(target)})
 
     @extend_schema(
         summary="Redefine an event target",
@@ -147,6 +179,16 @@ class EventTargetView(ApiView):
         return Response(
             _save(name, self.body(DestinationSerializer), self.identity.actor, update=True)
         )
+
+    @extend_schema(
+        summary="Change an event target",
+        request=EventTargetChangeSerializer,
+        responses=EventTargetSerializer,
+    )
+    def patch(self, request: Request, name: str) -> Response:
+        """Change the given settings. The target keeps the others, and its queue."""
+        given = self.body(EventTargetChangeSerializer)
+        return Response(delivery.status(targets.change(name, **given, actor=self.identity.actor)))
 
     @extend_schema(parameters=[RemoveTargetQuery], responses={204: None})
     def delete(self, request: Request, name: str) -> Response:
@@ -162,6 +204,28 @@ class EventTargetTestView(ApiView):
         """Send a test event now."""
         targets.send_test(name)
         return Response(status=204)
+
+
+@route("event-targets/<str:name>/dependents")
+class EventTargetDependentsView(ApiView):
+    @extend_schema(summary="List what depends on an event target", responses=DependentsSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """What its removal would affect, and what prevents that."""
+        return dependents_response(targets.dependents(targets.find(name)))
+
+
+@route("connection-tests/event-targets")
+class EventTargetTrialView(ApiView):
+    @extend_schema(
+        summary="Test an event target's settings",
+        request=EventTargetTrialSerializer,
+        responses=ConnectionResultSerializer,
+    )
+    def post(self, request: Request) -> Response:
+        """Send a test event from the console's host. Nothing is saved."""
+        given = self.body(EventTargetTrialSerializer)
+        targets.test_settings(**given, actor=self.identity.actor)
+        return Response({"detail": "The target accepted a test event."})
 
 
 @route("event-targets/<str:name>/failing")

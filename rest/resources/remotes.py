@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from uuid import UUID
 
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
@@ -12,21 +13,42 @@ from rest_framework.response import Response
 from objstore_namespace.importing import start
 from replication import remotes
 from replication.importing import run as importing
+from replication.importing.status import STATES, status
 from replication.models import Import, Remote
 from rest.configuration import Json
+from rest.integrations import (
+    ConnectionResultSerializer,
+    DependentsSerializer,
+    TrialSerializer,
+    dependents_response,
+)
 from rest.pagination import PageQuery, page_of, paginate
 from rest.router import route
 from rest.serializers import Shape
 from rest.views import ApiView
 
 
-class RemoteChangeSerializer(Shape):
+class RemoteConnectionSerializer(Shape):
     endpoint = serializers.CharField(required=False, max_length=512)
     access_key = serializers.CharField(required=False)
     secret_key = serializers.CharField(required=False, write_only=True, max_length=4096)
     region = serializers.SlugField(required=False, max_length=63)
+
+
+class RemoteTrialSerializer(TrialSerializer, RemoteConnectionSerializer):
+    pass
+
+
+class RemoteBucketsSerializer(Shape):
+    buckets = serializers.ListField(child=serializers.CharField())
+
+
+class RemoteChangeSerializer(RemoteConnectionSerializer):
     tenant = serializers.CharField(
         required=False, allow_null=True, help_text="Default: all tenants."
+    )
+    all_tenants = serializers.BooleanField(
+        required=False, write_only=True, help_text="Remove the limit to one tenant."
     )
     bandwidth = serializers.IntegerField(required=False, min_value=0, help_text="Bytes per second.")
 
@@ -70,6 +92,11 @@ class NewImportSerializer(ImportSourceSerializer):
 
 class ImportSerializer(ImportSourceSerializer):
     mode = serializers.CharField(help_text="copy, dry_run or follow")
+    state = serializers.CharField(help_text=", ".join(STATES))
+    job_id = serializers.UUIDField(allow_null=True, help_text="Pause or cancel it under `jobs`.")
+    last_error = serializers.CharField(allow_blank=True, help_text="Why the job waits or failed.")
+    all_buckets = serializers.BooleanField()
+    identities_source = serializers.CharField(allow_null=True, help_text="api or file")
     pending_bytes = serializers.IntegerField(help_text="Listed, and not yet copied.")
     plan = serializers.ListField(child=serializers.DictField(), help_text="Of a dry run.")
     synced_at = serializers.DateTimeField(
@@ -93,7 +120,7 @@ class ImportSerializer(ImportSourceSerializer):
     finished = serializers.DateTimeField(allow_null=True)
 
     def to_representation(self, instance: Import) -> Json:
-        return importing.describe(instance)
+        return status(instance)
 
 
 def _saved(remote: Remote) -> Json:
@@ -137,6 +164,35 @@ class RemoteView(ApiView):
         return Response(status=204)
 
 
+@route("remotes/<str:name>/dependents")
+class RemoteDependentsView(ApiView):
+    @extend_schema(summary="List what depends on a remote", responses=DependentsSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """What its removal would affect, and what prevents that."""
+        return dependents_response(remotes.dependents(remotes.find(name)))
+
+
+@route("connection-tests/remotes")
+class RemoteTrialView(ApiView):
+    @extend_schema(
+        summary="Test a remote's settings",
+        request=RemoteTrialSerializer,
+        responses=ConnectionResultSerializer,
+    )
+    def post(self, request: Request) -> Response:
+        """Send a signed request from the console's host. Nothing is saved."""
+        given = self.body(RemoteTrialSerializer)
+        return Response({"detail": remotes.test_settings(**given)})
+
+
+@route("remotes/<str:name>/buckets")
+class RemoteBucketsView(ApiView):
+    @extend_schema(summary="List a remote's buckets", responses=RemoteBucketsSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """Ask the remote which buckets an import could copy."""
+        return Response({"buckets": importing.source_buckets(remotes.find(name))})
+
+
 @route("imports")
 class ImportListView(ApiView):
     @extend_schema(
@@ -151,4 +207,12 @@ class ImportListView(ApiView):
         """Start importing the given buckets of a remote, or all of them."""
         given = self.body(NewImportSerializer)
         run, _ = start(**given, actor=self.identity.actor)
-        return Response(importing.describe(run), status=202)
+        return Response(status(run), status=202)
+
+
+@route("imports/<uuid:import_id>")
+class ImportView(ApiView):
+    @extend_schema(summary="Describe an import", responses=ImportSerializer)
+    def get(self, request: Request, import_id: UUID) -> Response:
+        """An import's state, progress and report."""
+        return Response(status(Import.objects.get(id=import_id)))

@@ -7,8 +7,18 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services.tiers import control, report, restore
+from buckets.models import StorageClass
+from core.errors import InvalidArgument
+from objects.services.tiers import control, editing, report, restore
 from rest.fields import Key
+from rest.integrations import (
+    ConnectionResultSerializer,
+    DependentsSerializer,
+    OptionChangesSerializer,
+    StorageOptionsSerializer,
+    TrialSerializer,
+    dependents_response,
+)
 from rest.pagination import page_of
 from rest.router import route
 from rest.serializers import Shape, Text
@@ -24,7 +34,7 @@ class StorageClassSettingsSerializer(Shape):
     )
 
 
-class StorageClassChangeSerializer(StorageClassSettingsSerializer):
+class StorageClassChangeSerializer(StorageClassSettingsSerializer, OptionChangesSerializer):
     accept_missing = serializers.BooleanField(
         required=False, help_text="Take the options although their location lacks data."
     )
@@ -34,6 +44,17 @@ class StorageClassSerializer(StorageClassSettingsSerializer):
     name = serializers.CharField(max_length=64)
     backend = serializers.CharField(required=False, allow_blank=True, max_length=200)
     coldness = serializers.IntegerField(required=False)
+
+
+class StorageClassDetailSerializer(StorageClassSerializer, StorageOptionsSerializer):
+    pass
+
+
+class StorageClassTrialSerializer(TrialSerializer, OptionChangesSerializer):
+    backend = serializers.CharField(
+        default="", allow_blank=True, max_length=200, help_text="Of a new tier."
+    )
+    immutable = serializers.BooleanField(required=False, help_text="It may refuse the delete.")
 
 
 class TierProblemSerializer(Shape):
@@ -91,10 +112,20 @@ class StorageClassListView(ApiView):
 
 @route("storage-classes/<str:name>")
 class StorageClassView(ApiView):
+    @extend_schema(summary="Describe a storage class", responses=StorageClassDetailSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """A registered class, with those of its options that hold no secret."""
+        return Response(editing.describe(control.find(name)))
+
     @extend_schema(request=StorageClassChangeSerializer, responses=StorageClassSerializer)
     def patch(self, request: Request, name: str) -> Response:
-        """Change a storage class. Options are replaced as a whole."""
+        """Change a storage class. `options` replaces all options; `option_changes` edits some."""
         given = self.body(StorageClassChangeSerializer)
+        if "option_changes" in given:
+            if "options" in given:
+                raise InvalidArgument("Give options or option_changes, not both.")
+            changes = given.pop("option_changes")
+            given["options"] = editing.changed_options(control.find(name), changes)
         row = control.update(name, **given, actor=self.identity.actor)
         return Response(StorageClassSerializer(row).data)
 
@@ -103,6 +134,30 @@ class StorageClassView(ApiView):
         """Remove an unused storage class."""
         control.remove(name, actor=self.identity.actor)
         return Response(status=204)
+
+
+@route("storage-classes/<str:name>/dependents")
+class StorageClassDependentsView(ApiView):
+    @extend_schema(summary="List what depends on a storage class", responses=DependentsSerializer)
+    def get(self, request: Request, name: str) -> Response:
+        """What its removal would affect, and what prevents that."""
+        return dependents_response(control.dependents(control.find(name)))
+
+
+@route("connection-tests/storage-classes")
+class StorageClassTrialView(ApiView):
+    @extend_schema(
+        summary="Test a storage class's settings",
+        request=StorageClassTrialSerializer,
+        responses=ConnectionResultSerializer,
+    )
+    def post(self, request: Request) -> Response:
+        """Write, read and delete a small file from the console's host. Nothing is saved."""
+        given = self.body(StorageClassTrialSerializer)
+        name, changes = given["existing"], given.get("option_changes", {})
+        row = control.find(name) if name else StorageClass(backend=given["backend"])
+        immutable = given.get("immutable", bool(name and row.immutable))
+        return Response({"detail": editing.test_settings(row, changes, immutable=immutable)})
 
 
 @route("tier-problems")

@@ -22,7 +22,7 @@ PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.
 OWN = {"identity", "bucket_list", "tenant_list", "user_list", "access_key_list", "token_list"}
 OWN |= {"console_account_list", "usage_list", "built_in_policy_list", "kms_key_list"}
-OWN |= {"daily_traffic_list", "daily_traffic_export"}
+OWN |= {"daily_traffic_list", "daily_traffic_export", "usable_integrations"}
 OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "session")}
 # Optional fields that are sent too, because they select the target or complete the request.
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
@@ -87,6 +87,7 @@ def values(api, versioned):
         "upload_id": api.post("uploads", target | {"total_size": 1}).json()["upload_id"],
         "batch_id": api.post("batch", prefix).json()["id"],
         "job_id": str(new_id()),
+        "import_id": str(new_id()),
         "job_type": "usage",
         "drive_id": 1,
         "retain_until": "2140-01-01T00:00:00Z",
@@ -180,7 +181,14 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         "event_target",
         "dead_letter_list",
         "failing_event_list",
+        "event_target_dependents",
         "remote",
+        "remote_buckets",
+        "remote_dependents",
+        "import",
+        "storage_class",
+        "storage_class_dependents",
+        "cdn_dependents",
         "cdn",
         "cdn_purge_list",
         "kms_key",
