@@ -4,7 +4,7 @@ from urllib.parse import urlsplit
 
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, confirm
+from tests.browser.support import assert_accessible
 from tests.cdn import programs
 from tests.cdn.support import DOMAIN, SECRET, fetch
 from tests.support.local_store import wait_for
@@ -15,18 +15,20 @@ def test_a_cdn_is_registered_attached_shared_and_purged(page, store, rest, tmp_p
     rest("PUT", "buckets/cached/objects/a.txt", data=b"one")
     with programs.running("nginx", tmp_path, urlsplit(store.access.endpoint).port) as port:
         page.goto("/ui/cdns/")
+        page.get_by_role("link", name="Add CDN").click()
+        page.get_by_role("link", name="nginx").click()
         page.get_by_label("Name").fill("edge")
-        page.get_by_label("Kind").select_option("nginx")
         page.get_by_label("Shared secret").fill(SECRET)
         page.get_by_label("Purge URLs").fill(f"http://127.0.0.1:{port}")
         page.get_by_label("Domain").fill(DOMAIN)
         assert_accessible(page)
-        page.get_by_role("button", name="Register CDN").click()
+        page.get_by_role("button", name="Save").click()
+        page.get_by_role("link", name="edge", exact=True).click()
+        assert SECRET not in page.content()
         page.get_by_role("button", name="Test").click()
         expect(page.get_by_text("The CDN accepted the purge.")).to_be_visible()
         page.get_by_role("button", name="Save").click()
-        expect(page.get_by_text("Saved the settings.")).to_be_visible()
-        assert SECRET not in page.content()
+        expect(page.get_by_text("Saved edge.")).to_be_visible()
 
         page.goto("/ui/buckets/cached/cdn/")
         page.get_by_role("combobox", name="CDN").select_option("edge")
@@ -62,6 +64,6 @@ def test_a_cdn_is_registered_attached_shared_and_purged(page, store, rest, tmp_p
         assert read().status == 403
     page.goto("/ui/cdns/edge/")
     assert_accessible(page)
-    page.get_by_role("button", name="Remove").click()
-    confirm(page)
+    page.get_by_role("link", name="Remove").click()
+    page.get_by_role("button", name="Remove CDN").click()
     expect(page.get_by_text("No CDNs")).to_be_visible()

@@ -1,0 +1,1 @@
+"""The Integrations section: event targets, remotes, tiers, CDNs, backups and imports."""
