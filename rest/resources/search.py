@@ -22,6 +22,12 @@ class SearchQuery(PageQuery):
     prefix = Key(required=False, allow_blank=True)
     name = Key(required=False, allow_blank=True, help_text="The start of the file name.")
     contains = Key(required=False, allow_blank=True, help_text="Text anywhere in the key.")
+    name_contains = Text(
+        required=False,
+        allow_blank=True,
+        max_length=255,
+        help_text="Text anywhere in the file name.",
+    )
     min_size = serializers.IntegerField(min_value=0, max_value=2**53, required=False)
     max_size = serializers.IntegerField(min_value=0, max_value=2**53, required=False)
     modified_after = Instant(required=False)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import unicodedata
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -21,6 +23,8 @@ class Query:
     # The start of the key's last component.
     name: str = ""
     contains: str = ""
+    # Text within the last component, whatever its case and however its accents are encoded.
+    name_contains: str = ""
     min_size: int | None = None
     max_size: int | None = None
     modified_after: datetime | None = None
@@ -72,6 +76,20 @@ def filters(query: Query) -> Iterator[Filter]:
         yield _starts_with(MEDIA_TYPE, f"{family}/", "version_search_type")
     if query.contains:
         yield Filter("strpos(lower(key), %s) > 0", (_lower(query.contains),))
+    if query.name_contains:
+        yield Filter("key ~ %s", (_name_pattern(query.name_contains),))
+
+
+def _name_pattern(text: str) -> str:
+    """Spells out the cases, because the C collation folds only ASCII. macOS writes names in NFD."""
+    spellings = {text, unicodedata.normalize("NFC", text), unicodedata.normalize("NFD", text)}
+    alternatives = "|".join("".join(map(_any_case, one)) for one in sorted(spellings))
+    return f"(?:{alternatives})[^/]*$"
+
+
+def _any_case(character: str) -> str:
+    cases = {one for one in (character, character.lower(), character.upper()) if len(one) == 1}
+    return f"[{''.join(sorted(cases))}]" if len(cases) > 1 else re.escape(character)
 
 
 def _starts_with(expression: str, text: str, index: str) -> Filter:
