@@ -12,7 +12,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objects.services.batches import batch, batch_jobs, batch_prefix
+from objects.services.batches import batch, batch_jobs, batch_prefix, emptying
 from objects.services.batches.batch_plan import OPERATIONS, Item
 from rest.fields import AnyCaseChoice, Instant, Key
 from rest.pagination import Page, decode_cursor, encode_cursor
@@ -29,6 +29,23 @@ class BatchItemSerializer(Shape):
     dest_key = Text(required=False, allow_null=True)
 
 
+class OverwriteSerializer(Shape):
+    overwrite = serializers.BooleanField(
+        required=False, help_text="If false, a copy or move fails where its destination exists."
+    )
+    dest_unmodified_since = Instant(
+        required=False,
+        allow_null=True,
+        help_text="Replace no object that was written in a later second.",
+    )
+
+
+class GuardedBatchItemSerializer(BatchItemSerializer, OverwriteSerializer):
+    dest_etag = serializers.CharField(
+        required=False, help_text="Replace only an object with this ETag."
+    )
+
+
 class BatchOptionsSerializer(Shape):
     concurrency = serializers.IntegerField(
         min_value=1, max_value=batch.MAX_CONCURRENCY, default=batch.DEFAULT_CONCURRENCY
@@ -37,7 +54,7 @@ class BatchOptionsSerializer(Shape):
     atomic = serializers.BooleanField(default=False)
 
 
-class PrefixOperationSerializer(Shape):
+class PrefixOperationSerializer(OverwriteSerializer):
     operation = AnyCaseChoice(OPERATIONS)
     bucket = serializers.CharField(max_length=63, required=False)
     prefix = Key(required=False, allow_blank=True, help_text="Empty for the whole bucket.")
@@ -50,7 +67,7 @@ class BatchSerializer(PrefixOperationSerializer):
     """Give either `operations`, or `bucket` and `prefix`."""
 
     operations = serializers.ListField(
-        child=BatchItemSerializer(), min_length=1, max_length=batch.MAX_ITEMS, required=False
+        child=GuardedBatchItemSerializer(), min_length=1, max_length=batch.MAX_ITEMS, required=False
     )
     options = BatchOptionsSerializer(required=False)
     cursor = serializers.CharField(required=False, help_text="Continues the dry run of a prefix.")
@@ -97,10 +114,14 @@ class KeyErrorSerializer(ItemErrorSerializer):
     key = Text()
 
 
+class BatchJobWorkSerializer(PrefixOperationSerializer):
+    operation = AnyCaseChoice((*OPERATIONS, emptying.OPERATION))
+
+
 class BatchJobSerializer(Shape):
     id = serializers.UUIDField()
     state = serializers.ChoiceField(["queued", "running", "paused", "done", "failed", "cancelled"])
-    request = PrefixOperationSerializer(source="work")
+    request = BatchJobWorkSerializer(source="work")
     succeeded = serializers.IntegerField(source="tally.succeeded")
     failed = serializers.IntegerField(source="tally.failed")
     failures = KeyErrorSerializer(many=True, source="tally.errors", help_text="The first 100.")

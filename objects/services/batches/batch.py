@@ -20,7 +20,7 @@ from objects.access.requester import Requester
 from objects.metadata.commits import Outcome
 from objects.metadata.outcomes import refusal
 from objects.services import other_cells
-from objects.services.batches import batch_cells
+from objects.services.batches import batch_cells, overwrites
 from objects.services.batches.batch_log import log_items
 from objects.services.batches.batch_plan import Item, Plan, plan
 from objects.store import Store
@@ -174,6 +174,8 @@ def _committed(item: Item, planned: Plan, outcomes: list[Outcome]) -> Result:
 def _error(planned: Plan, outcomes: list[Outcome]) -> StoreError | None:
     for row, outcome in zip(planned.rows, outcomes, strict=True):
         if outcome.outcome == "precondition":
+            if row.conditions and "none_match" in row.conditions:
+                return PreconditionFailed(overwrites.TAKEN)
             return PreconditionFailed("The object was overwritten or deleted meanwhile.")
         if outcome.outcome != "done":
             return refusal(outcome, row)

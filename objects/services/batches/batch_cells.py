@@ -12,6 +12,7 @@ from objects.access import authorization, copies
 from objects.access.requester import Requester
 from objects.engine import copying, writing
 from objects.services import other_cells
+from objects.services.batches import overwrites
 from objects.services.batches.batch_plan import Item, validate
 from objects.services.large_objects.assembly import AssembledBody
 from objects.store import Store
@@ -61,8 +62,12 @@ async def _copy_from(
         tags=version.tags,
         storage_class=version.storage_class,
         encryption=None if default and default.algorithm else source.encryption,
+        conditions=item.dest_conditions,
     )
     copies.require_target(target, who, key, named, draft, None)
+    draft.conditions = await overwrites.pin(
+        store, bucket, key, draft.conditions, item.dest_unmodified_since
+    )
     if dry_run:
         return "planned", None
     async with aclosing(AssembledBody(store, source)) as body:

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, field
-from datetime import datetime
+from dataclasses import dataclass, field, fields
 from typing import Any
 from uuid import UUID
 
+import msgspec
 from django.db import transaction
 
 from buckets.models import Bucket
-from core import request_context
-from core.errors import AccessDenied, InternalError, LimitExceeded, NoSuchEntity, StoreError
+from core import clock, request_context
+from core.errors import (
+    AccessDenied,
+    InternalError,
+    InvalidArgument,
+    LimitExceeded,
+    NoSuchEntity,
+    StoreError,
+)
 from core.names import new_id
 from jobs import control
 from jobs.catalogue import BATCH
@@ -20,7 +27,7 @@ from jobs.models import FAILED, LEASED, READY, Job, JobDone
 from objects import blocking
 from objects.access.authorization import look_up
 from objects.access.requester import Requester
-from objects.services.batches import batch, batch_prefix
+from objects.services.batches import batch, batch_prefix, emptying
 from objects.services.batches.batch_prefix import PrefixOperation
 from objects.values.client import ClientInfo
 from objstore_django import statements, trail
@@ -29,6 +36,9 @@ MAX_UNFINISHED_JOBS = 100
 MAX_REPORTED_ERRORS = 100
 # What workers of the previous release accept in a job's `client`.
 _CLIENT_FIELDS = ("peer", "secure", "auth_type", "signature_version", "headers")
+# What they accept in its `work`. Other fields are stored only when set, so that such a worker fails
+# on exactly the jobs that it would get wrong, and leaves them to be retried.
+_WORK_FIELDS = ("operation", "bucket", "prefix", "dest_bucket", "dest_prefix", "at")
 
 
 @dataclass(slots=True)
@@ -66,11 +76,35 @@ def start(
         raise AccessDenied()
     blocking.call(batch_prefix.check, who, work)
     _require_scope(who, work)
+    return _enqueue(who, work, concurrency)
+
+
+def start_emptying(
+    who: Requester, name: str, *, confirm: str, bypass_governance: bool = False
+) -> JobStatus:
+    """Queue the permanent deletion of all that the bucket holds now. `confirm` repeats its name."""
+    if who.credential is None:
+        raise AccessDenied()
+    bucket = blocking.call(emptying.check, who, name)
+    work = PrefixOperation(
+        emptying.OPERATION, name, "", bucket_id=bucket.id, bypass_governance=bypass_governance
+    )
+    _require_scope(who, work)
+    if confirm != name:
+        raise InvalidArgument("Confirm with the name of the bucket.", argument_name="confirm")
+    return _enqueue(who, work, batch.DEFAULT_CONCURRENCY)
+
+
+def _enqueue(who: Requester, work: PrefixOperation, concurrency: int) -> JobStatus:
     own = Job.objects.filter(family=BATCH.name, detail__credential=who.credential)
     if own.exclude(state=FAILED).count() >= MAX_UNFINISHED_JOBS:
         raise LimitExceeded(f"At most {MAX_UNFINISHED_JOBS} batch jobs can be queued at once.")
     subject, principal = f"{work.bucket}:{new_id().hex}", _principal(who)
-    described = asdict(work) | {"at": work.at and work.at.isoformat()}
+    described = {
+        one.name: msgspec.to_builtins(getattr(work, one.name))
+        for one in fields(work)
+        if one.name in _WORK_FIELDS or getattr(work, one.name) != one.default
+    }
     with transaction.atomic():
         detail = {
             "credential": who.credential,
@@ -79,6 +113,7 @@ def start(
             "work": described,
             "principal": principal,
             "concurrency": concurrency,
+            "started_at": clock.now().isoformat(),
             "before_seq": statements.rows("SELECT nextval('version_seq')")[0][0],
         }
         enqueue(BATCH, subject, detail=detail)
@@ -109,14 +144,15 @@ def parse_detail(detail: dict[str, Any]) -> tuple[Requester, PrefixOperation]:
         Requester(
             detail["credential"], ClientInfo(**client, tls_version=detail.get("tls_version"))
         ),
-        PrefixOperation(**work | {"at": work["at"] and datetime.fromisoformat(work["at"])}),
+        msgspec.convert(work, PrefixOperation),
     )
 
 
 def _require_scope(who: Requester, work: PrefixOperation) -> None:
     """Refuse a job whose every item the token's scope would deny. Policies are checked per key."""
     caller = blocking.call(look_up, who.credential, work.bucket).caller
-    action = "s3:DeleteObject" if work.operation == "delete" else "s3:PutObject"
+    deletes = work.operation in ("delete", emptying.OPERATION)
+    action = "s3:DeleteObject" if deletes else "s3:PutObject"
     resource = f"arn:aws:s3:::{work.dest_bucket or work.bucket}/{work.prefix}"
     if caller and caller.scope and not caller.scope.decide(action, resource).allowed:
         raise AccessDenied(f"The token's scope does not include {action}.")
@@ -134,4 +170,4 @@ def _status(job: Job | JobDone) -> JobStatus:
     # The rest of the message is for operators: it may describe the cluster.
     code = job.last_error.partition(":")[0] if state == FAILED else ""
     shown = code and StoreError.table.get(code, InternalError)().public.code
-    return JobStatus(job.id, state, work, Tally(**job.cursor or {}), shown)
+    return JobStatus(job.id, state, work, msgspec.convert(job.cursor or {}, Tally), shown)

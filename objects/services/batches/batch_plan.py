@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from datetime import datetime
 from uuid import UUID
 
 from buckets.configuration.acl import Acl
@@ -26,6 +27,7 @@ from objects.engine.copying import PlannedCopy
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
+from objects.services.batches import overwrites
 from objects.services.large_objects.assembly import AssembledBody, LargeObject
 from objects.services.listings import history
 from objects.store import Store
@@ -50,6 +52,14 @@ class Item:
     if_version: UUID | None = None
     # A delete that is part of a restore, and so must leave the version in place.
     is_undo: bool = False
+    # Whether a copy or move may replace an object, and what must then hold of that object.
+    overwrite: bool = True
+    dest_etag: str | None = None
+    dest_unmodified_since: datetime | None = None
+
+    @property
+    def dest_conditions(self) -> Conditions:
+        return Conditions(if_match=self.dest_etag, if_none_match=None if self.overwrite else "*")
 
     @property
     def destination(self) -> tuple[str, str]:
@@ -113,6 +123,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         tags=version.tags,
         storage_class=version.storage_class,
         encryption=_kept_encryption(source, target),
+        conditions=item.dest_conditions,
     )
     if item.operation == "restore":
         draft.acl = _restored_acl(source)
@@ -127,6 +138,10 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         history.require_restorable(target.bucket)
         if version.is_latest:
             return Plan(target)
+    else:
+        draft.conditions = await overwrites.pin(
+            store, bucket, key, draft.conditions, item.dest_unmodified_since
+        )
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
@@ -147,7 +162,8 @@ def validate(item: Item) -> None:
     is_in_place = item.destination == (item.bucket, item.key)
     if is_in_place and item.operation in ("copy", "move"):
         raise InvalidArgument("Give a dest_bucket or dest_key that differs from the source.")
-    if not is_in_place and item.operation in ("delete", "restore"):
+    is_guarded = not item.overwrite or item.dest_etag or item.dest_unmodified_since
+    if (is_guarded or not is_in_place) and item.operation in ("delete", "restore"):
         raise InvalidArgument(f"A {item.operation} has no destination.")
     if item.operation == "move" and item.version_id is not None:
         raise InvalidArgument("Only the current version can be moved; omit version_id.")

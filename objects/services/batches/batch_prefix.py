@@ -51,10 +51,26 @@ class PrefixOperation:
     dest_bucket: str | None = None
     dest_prefix: str | None = None
     at: datetime | None = None
+    # As in `Item`.
+    overwrite: bool = True
+    dest_unmodified_since: datetime | None = None
+    # Only for emptying, which must not reach a later bucket of the same name.
+    bucket_id: UUID | None = None
+    bypass_governance: bool = False
 
     def item(self, key: str, version: UUID) -> Item:
         renamed = None if self.dest_prefix is None else self.dest_prefix + key[len(self.prefix) :]
-        return Item(self.operation, self.bucket, key, None, self.dest_bucket, renamed, version)
+        return Item(
+            self.operation,
+            self.bucket,
+            key,
+            None,
+            self.dest_bucket,
+            renamed,
+            version,
+            overwrite=self.overwrite,
+            dest_unmodified_since=self.dest_unmodified_since,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +96,12 @@ async def check(store: Store, who: Requester, work: PrefixOperation) -> BucketVi
         raise
     if work.operation in ("copy", "move"):
         await _check_destination(store, who, work)
-    elif work.dest_bucket is not None or work.dest_prefix is not None:
+    elif (
+        work.dest_bucket is not None
+        or work.dest_prefix is not None
+        or work.dest_unmodified_since
+        or not work.overwrite
+    ):
         raise InvalidArgument(f"A {work.operation} has no destination.")
     if is_restore:
         history.require_restorable(bucket)
