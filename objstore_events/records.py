@@ -15,7 +15,12 @@ KINDS = ("put", "complete", "marker", "delete", "amend", "move")
 # The kind of a read, which is described like a change but is not in the feed.
 READ = "read"
 
-_CREATED_BY = {"CopyObject": "Copy", "PostObject": "Post", "UpdateObject": "Copy"}
+_CREATED_BY = {
+    "CopyObject": "Copy",
+    "PostObject": "Post",
+    "UpdateObject": "Copy",
+    "put_object_metadata": "Copy",
+}
 _MOVES = {
     "transition": "s3:LifecycleTransition",
     "archived": "s3:IntelligentTiering",

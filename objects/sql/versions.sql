@@ -14,7 +14,7 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- Why a write may not follow `old`; NULL when it may. `conditions`: match, none_match (arrays of etags or
--- "*"), size, modified, id (of the version acted on).
+-- "*"), size, modified, id (of the version acted on), attributes (its tags, ACL and lock).
 CREATE OR REPLACE FUNCTION judge_write(conditions jsonb, old version) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
@@ -22,6 +22,15 @@ DECLARE
 BEGIN
     IF conditions ? 'id' AND old.id IS DISTINCT FROM (conditions ->> 'id')::uuid THEN
         RETURN 'precondition';
+    END IF;
+    IF conditions ? 'attributes' THEN
+        IF (old.tags, old.acl, old.lock_mode, old.lock_until, old.lock_hold) IS DISTINCT FROM (
+            conditions #> '{attributes,tags}', conditions #>> '{attributes,acl}',
+            conditions #>> '{attributes,lock_mode}', (conditions #>> '{attributes,lock_until}')::timestamptz,
+            conditions @> '{"attributes": {"lock_hold": true}}'
+        ) THEN
+            RETURN 'precondition';
+        END IF;
     END IF;
     IF present AND conditions -> 'none_match' ?| ARRAY['*', old.etag] THEN
         RETURN 'precondition';
