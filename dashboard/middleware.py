@@ -11,6 +11,8 @@ POLICY = (
     "media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; "
     "frame-ancestors 'none'"
 )
+# An object's page shows a PDF in a frame.
+FRAMING_POLICY = f"{POLICY}; frame-src 'self'"
 # The API reference shows a downloaded image from a blob: URL.
 _REFERENCE_POLICY = POLICY.replace("data:", "data: blob:")
 
@@ -19,7 +21,9 @@ class SecurityHeaders(MiddlewareMixin):
     def process_response(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
         if request.path.startswith("/ui/"):
             response.setdefault("Content-Security-Policy", POLICY)
-            response["Cache-Control"] = "no-store"
+            # A download brings the object's own Cache-Control, which must not apply here.
+            cache_s = getattr(response, "private_cache_s", 0)
+            response["Cache-Control"] = f"private, max-age={cache_s}" if cache_s else "no-store"
         elif request.path.startswith("/api/v1/docs"):
             response.setdefault("Content-Security-Policy", _REFERENCE_POLICY)
         elif response.get("Content-Type", "").startswith("text/html"):

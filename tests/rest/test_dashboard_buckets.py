@@ -159,6 +159,7 @@ def test_an_archived_object_offers_its_restore(api, operator, ui, bucket, tmp_pa
 @pytest.mark.parametrize("odd", ["\0", "x" * 2000, "../é\n"], ids=["nul", "long", "path"])
 def test_odd_parameters_cause_no_server_error(ui, versioned, odd):
     paths = "?prefix ?at ?cursor ?min_size object/?key download/?key zip/?prefix cors/?rule"
+    paths += " ?q ?sort ?sort=size&cursor ?trail object/metadata/?key object/thumbnail/?key"
     for path in [*paths.split(), "progress/?job", "object/?key=a&version"]:
         assert ui.get(f"/ui/buckets/{versioned}/{path}={quote(odd)}").status_code < 500, path
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
+from django.utils import timezone
 
 from core.errors import (
     InvalidObjectState,
@@ -15,14 +16,19 @@ from core.errors import (
     NoSuchKey,
     StoreError,
 )
+from dashboard.middleware import FRAMING_POLICY
+from dashboard.pages.buckets.actions import addresses, permissions
 from dashboard.pages.buckets.base import BucketPage, folder_of
-from dashboard.pages.buckets.downloads import MEDIA, media_type
+from dashboard.pages.buckets.downloads import MEDIA, media_type, read_body
 from dashboard.pages.buckets.fields import (
     TagsField,
 )
 from dashboard.pages.buckets.object_lock import RetentionForm
+from dashboard.pages.buckets.previews import MAX_JSON_BYTES, PDF, format_json
+from dashboard.pages.buckets.tables import query_form
 from dashboard.router import page
 from dashboard.views import describe_error, errors_into
+from objects.values.conditions import parse_http_date
 from objects.values.lock_state import Lock
 from objstore_cdn.models import Attachment
 from rest.configuration import Json
@@ -40,6 +46,9 @@ _PROPERTIES = {
     "content-encoding": "Encoding",
     "content-language": "Language",
     "content-disposition": "Disposition",
+    "cache-control": "Cache control",
+    "expires": "Expires",
+    "x-amz-website-redirect-location": "Website redirect",
     "x-amz-replication-status": "Replication",
     "x-amz-server-side-encryption": "Encryption",
     "x-amz-server-side-encryption-aws-kms-key-id": "KMS key",
@@ -79,6 +88,8 @@ class ObjectView(BucketPage):
             "folder": folder,
             "crumbs": self.crumbs(folder),
             "versions": versions,
+            "may": self._permissions(),
+            **addresses(self, self.key, self.version),
         }
         try:
             context |= self._properties()
@@ -92,7 +103,20 @@ class ObjectView(BucketPage):
         form = form or (tags and TagsForm(initial=tags))
         attachments = Attachment.objects.filter(bucket=self.bucket)
         context["has_cdn"] = self.version is None and attachments.exists()
-        return self.show("object", form=form, lock=self._lock(), **context)
+        context["tags"] = tags and sorted(tags["tags"].items())
+        response = self.show("object", form=form, lock=self._lock(), **context)
+        response["Content-Security-Policy"] = FRAMING_POLICY
+        return response
+
+    def _permissions(self) -> dict[str, bool]:
+        actions = {
+            "tag": "s3:PutObjectVersionTagging" if self.version else "s3:PutObjectTagging",
+            "retain": "s3:PutObjectRetention",
+            "hold": "s3:PutObjectLegalHold",
+            "unarchive": "s3:RestoreObject",
+        }
+        allowed = {name: self.may(action, self.key) for name, action in actions.items()}
+        return permissions(self, self.key, self.version) | allowed
 
     def _lock(self) -> Json | None:
         """None without object lock, or without the right to read it."""
@@ -106,10 +130,13 @@ class ObjectView(BucketPage):
         if retention is None or hold is None:
             return None
         until = retention["retain_until"] and datetime.fromisoformat(retention["retain_until"])
-        initial = {"mode": retention["mode"], "until": until and until.date().isoformat()}
+        initial = {
+            "mode": retention["mode"],
+            "until": until and timezone.localdate(until).isoformat(),
+        }
         return {
             "state": Lock(retention["mode"], until, hold["legal_hold"]),
-            "form": RetentionForm(initial=initial),
+            "form": RetentionForm(self, initial=initial),
         }
 
     def _properties(self) -> Json:
@@ -118,6 +145,9 @@ class ObjectView(BucketPage):
         headers["etag"] = headers["etag"].strip('"')
         if headers["x-amz-version-id"] == "null":
             del headers["x-amz-version-id"]
+        # A download has a Cache-Control header even if none is stored.
+        if headers["cache-control"] == "private, no-cache":
+            del headers["cache-control"]
         size, restore = int(headers["content-length"]), headers.get("x-amz-restore", "")
         return {
             "size": size,
@@ -132,13 +162,16 @@ class ObjectView(BucketPage):
             ],
             "archive_tier": headers.get("x-amz-archive-status"),
             "restoring": '"true"' in restore,
-            "restored_until": restore.partition("expiry-date=")[2].strip('"'),
+            "restored_until": parse_http_date(restore.partition("expiry-date=")[2].strip('"')),
             "preview": self._preview(media_type(self.key, headers["content-type"]), size),
         }
 
     def _preview(self, kind: str, size: int) -> Json:
+        is_json = kind.endswith(("/json", "+json")) or self.key.lower().endswith(".json")
+        is_json = is_json and size <= MAX_JSON_BYTES
+        span = f"bytes=0-{(MAX_JSON_BYTES if is_json else TEXT_BYTES) - 1}"
         try:
-            start = self._read("GET", f"bytes=0-{TEXT_BYTES - 1}" if size else None).content
+            start = read_body(self._read("GET", span if size else None))
         except InvalidObjectState:
             return {"kind": "archived"}
         except StoreError as error:
@@ -147,16 +180,27 @@ class ObjectView(BucketPage):
         if MEDIA.fullmatch(kind):
             element = kind.partition("/")[0]
             return {} if element == "image" and size > IMAGE_BYTES else {"kind": element}
-        text = start.decode(
-            "utf-16" if start[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace"
-        )
-        if not text or "\0" in text or text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10:
-            return {}
-        return {"kind": "text", "text": text, "cut_at": TEXT_BYTES if size > TEXT_BYTES else None}
+        if start.startswith(b"%PDF-") or (kind == PDF and b"%PDF-" in start[:1024]):
+            return {"kind": "pdf"}
+        if is_json and (formatted := format_json(_as_text(start))):
+            return {"kind": "text", "text": formatted}
+        text = _as_text(start[:TEXT_BYTES])
+        preview = {"text": text, "cut_at": TEXT_BYTES if size > TEXT_BYTES else None}
+        if form := query_form(self.key, kind, start):
+            return {"kind": "table", "form": form, **preview}
+        return {"kind": "text", **preview} if text else {}
 
     def _read(self, method: str, span: str | None = None, at: str | None = None) -> Any:
         path, query = f"{self.resource}/objects/{self.key}", {"versionId": self.version, "at": at}
         return self.api.send(method, path, query=query, headers={"Range": span})
+
+
+def _as_text(data: bytes) -> str:
+    """Empty for binary data."""
+    text = data.decode(
+        "utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace"
+    )
+    return "" if "\0" in text or text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10 else text
 
 
 class ObjectAction(BucketPage):

@@ -1,15 +1,18 @@
-"""Downloads of an object, and of a folder as a zip."""
+"""Downloads of an object, and of a folder or selection as a zip."""
 
 from __future__ import annotations
 
 import mimetypes
 import re
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import tzinfo
+from email.utils import parsedate_to_datetime
+from itertools import islice
 from zipfile import ZipFile, ZipInfo
 
-from django.http import HttpRequest, StreamingHttpResponse
+from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
+from django.utils import timezone
 from django.utils.http import content_disposition_header
 
 from core.errors import (
@@ -21,7 +24,10 @@ from core.errors import (
     NoSuchKey,
 )
 from core.io import bridge
+from core.names import check_key
 from dashboard.pages.buckets.base import BucketPage, folder_of
+from dashboard.pages.buckets.folders import objects_below
+from dashboard.pages.buckets.selection import SelectionPage
 from dashboard.router import page
 from rest.configuration import Json
 from rest.transfers import Download
@@ -30,6 +36,7 @@ MAX_ZIP_OBJECTS = 50_000
 BINARY = "application/octet-stream"
 MEDIA = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|svg\+xml)|(audio|video)/[a-z0-9-]+")
 _SKIPPED = (AccessDenied, InvalidObjectState, InvalidRequest, KMSDisabledException, NoSuchKey)
+_ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 _UNSAFE = re.compile(r"[\x00-\x1f\x7f\\:]|^[. ]*\Z")
 
 
@@ -44,6 +51,15 @@ def media_type(key: str, stored: str) -> str:
 def safe_path(key: str) -> str:
     """A relative path that stays in its directory on any system."""
     return "/".join(_UNSAFE.sub("_", name) for name in key.removesuffix("/").split("/"))
+
+
+def read_body(response: HttpResponse | Download) -> bytes:
+    """The whole body of an in-process GET, whose size the caller has bounded with a range."""
+    try:
+        return response.getvalue()
+    finally:
+        if isinstance(response, Download):
+            bridge.run(response.reading.close())
 
 
 def _attachment(key: str, suffix: str = "") -> str:
@@ -87,34 +103,40 @@ class _Output:
 
 
 @page("buckets/<str:bucket>/zip/", "bucket_zip")
-class ZipView(BucketPage):
+class ZipView(SelectionPage):
     def get(self, request: HttpRequest, bucket: str) -> HttpResponseBase:
-        rows: list[Json] = []
-        cursor = ""
-        while cursor is not None:
-            listed = self.api.get(
-                f"{self.resource}/objects", prefix=self.prefix, cursor=cursor, limit=1000
-            )
-            rows += listed["results"]
-            cursor = listed["next_cursor"]
-            if len(rows) > MAX_ZIP_OBJECTS:
-                raise InvalidArgument(
-                    f"A zip holds at most {MAX_ZIP_OBJECTS:,} objects. "
-                    "Choose a subfolder, or use a client from the Connect tab."
-                )
-        headers = {"Content-Disposition": _attachment(self.prefix or bucket, ".zip")}
-        return StreamingHttpResponse(
-            self._archive(rows), content_type="application/zip", headers=headers
-        )
+        """The whole folder."""
+        return self._zip([], [self.prefix], folder_of(self.prefix))
 
-    def _archive(self, rows: list[Json]) -> Iterator[bytes]:
-        output, skipped, parent = _Output(), [], folder_of(self.prefix)
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponseBase:
+        """The selection. A single object is downloaded as it is."""
+        keys, folders = self.selected("key"), self.selected("folder")
+        if not keys and not folders:
+            raise InvalidArgument("Select at least one object.")
+        if len(keys) == 1 and not folders:
+            return self.redirect(self.url("download", key=keys[0]))
+        return self._zip(keys, folders, self.prefix)
+
+    def _zip(self, keys: list[str], folders: list[str], parent: str) -> HttpResponseBase:
+        listed = (row for one in folders for row in objects_below(self.api, self.bucket, one))
+        rows = [*islice(listed, MAX_ZIP_OBJECTS + 1), *({"key": check_key(key)} for key in keys)]
+        if len(rows) > MAX_ZIP_OBJECTS:
+            raise InvalidArgument(
+                f"A zip holds at most {MAX_ZIP_OBJECTS:,} objects. "
+                "Choose a subfolder, or use a client from the Connect tab."
+            )
+        headers = {"Content-Disposition": _attachment(self.prefix or self.bucket, ".zip")}
+        archive = self._archive(rows, parent, timezone.get_current_timezone())
+        return StreamingHttpResponse(archive, content_type="application/zip", headers=headers)
+
+    def _archive(self, rows: list[Json], parent: str, zone: tzinfo) -> Iterator[bytes]:
+        output, skipped = _Output(), []
         paths = [safe_path(row["key"].removeprefix(parent)) for row in rows]
         # A file cannot have the name of a directory.
         taken = {path[: slash.start()] for path in paths for slash in re.finditer("/", path)}
         with ZipFile(output, "w") as archive:
             for row, path in zip(rows, paths, strict=True):
-                if row["key"].endswith("/") and not row["size"]:
+                if row["key"].endswith("/") and row.get("size") == 0:
                     archive.mkdir(path, 0o755)
                     continue
                 try:
@@ -122,8 +144,8 @@ class ZipView(BucketPage):
                 except _SKIPPED as error:
                     skipped.append(f"{row['key']!r}: {error.message}\n")
                     continue
-                modified = datetime.fromisoformat(max(row["last_modified"], "1980-01-01"))
-                entry = ZipInfo(_unused(path, taken), modified.timetuple()[:6])
+                modified = parsedate_to_datetime(response["Last-Modified"]).astimezone(zone)
+                entry = ZipInfo(_unused(path, taken), max(modified.timetuple()[:6], _ZIP_EPOCH))
                 entry.file_size = int(response["Content-Length"])
                 try:
                     with archive.open(entry, "w") as file:

@@ -2,23 +2,41 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, time
+from datetime import datetime, time
+from typing import Any
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
+from django.utils import timezone
 
-from core.errors import InvalidArgument
+from buckets.configuration.object_lock import COMPLIANCE
+from core.errors import AccessDenied, InvalidArgument, InvalidRequest
+from dashboard.form_fields import require_typed
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.fields import date_field, flag
 from dashboard.pages.buckets.protection import MODES
 from dashboard.router import page
-from objects.values.lock_state import BYPASS
+from dashboard.views import errors_into
+from objects.values.lock_state import BYPASS, future_date
+from rest.configuration import Json
 
 
 class RetentionForm(forms.Form):
     mode = forms.ChoiceField(label="Retention", required=False, choices=MODES)
-    until = date_field("Until the end of (UTC)")
+    until = date_field("Until the end of")
     bypass = flag("Bypass governance retention", help_text="Needed to shorten or remove it.")
+    confirm = forms.CharField(
+        label=f"Type {COMPLIANCE} to confirm",
+        required=False,
+        widget=forms.TextInput({"autocomplete": "off"}),
+    )
+
+    def __init__(self, view: BucketPage, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        if self.data.get("mode") != COMPLIANCE:
+            del self.fields["confirm"]
+        if not view.may("s3:BypassGovernanceRetention", view.key):
+            del self.fields["bypass"]
 
 
 @page("buckets/<str:bucket>/object/lock/", "bucket_lock_object")
@@ -30,16 +48,57 @@ class LockObjectView(BucketPage):
             path = f"{self.resource}/object-legal-hold/{self.key}"
             self.api.put(path, {"legal_hold": on}, versionId=self.version)
             return self.done(f"{'Placed' if on else 'Removed'} the legal hold.", back)
-        form = RetentionForm(request.POST)
-        if not form.is_valid():
-            raise InvalidArgument("Choose a mode and a valid date.")
-        mode, day = form.cleaned_data["mode"] or None, form.cleaned_data["until"]
-        until = datetime.combine(day, time(23, 59, 59), UTC) if mode and day else None
+        form = RetentionForm(self, request.POST)
+        version, until = self.version, None
+        if form.is_valid():
+            with errors_into(form):
+                version = version or self._current_version()
+                until = self._until(form.cleaned_data, version)
+                if form.cleaned_data["mode"] != COMPLIANCE or self._is_confirmed(form, until):
+                    self._save(form.cleaned_data, until, version)
+                    return self.done("Saved the retention.", back)
+        return self.show(
+            "retention",
+            title="Retention",
+            form=form,
+            until=until and until.isoformat(),
+            version=version,
+            back=back,
+        )
+
+    def _current_version(self) -> str | None:
+        """The confirmation names it, so that a later upload is not locked in its place."""
+        try:
+            head = self.api.send("HEAD", f"{self.resource}/objects/{self.key}")
+        except (AccessDenied, InvalidRequest):
+            listed = self.if_allowed("versions", key=self.key, limit=1)
+            return listed["results"][0]["version_id"] if listed and listed["results"] else None
+        return str(head["x-amz-version-id"])
+
+    def _until(self, given: Json, version: str | None) -> datetime | None:
+        """The saved day keeps its exact time, which may have been set in another time zone."""
+        mode, day = given["mode"], given["until"]
+        saved = self.if_allowed(f"object-retention/{self.key}", versionId=version) or {}
+        until = datetime.fromisoformat(saved["retain_until"]) if saved.get("mode") else None
+        if until and day == timezone.localdate(until):
+            return future_date(until) if mode else None
+        if bool(mode) != bool(day):
+            raise InvalidArgument("Choose both a retention mode and a date, or neither.")
+        if not day:
+            return None
+        zone = timezone.get_current_timezone()
+        return future_date(datetime.combine(day, time(23, 59, 59), zone))
+
+    def _is_confirmed(self, form: RetentionForm, until: datetime | None) -> bool:
+        """The confirmation counts only for the date that was shown beside it."""
+        is_shown = until is not None and self.request.POST.get("seen") == until.isoformat()
+        return is_shown and require_typed(form, "confirm", COMPLIANCE)
+
+    def _save(self, given: Json, until: datetime | None, version: str | None) -> None:
         self.api.send(
             "PUT",
             f"{self.resource}/object-retention/{self.key}",
-            {"mode": mode, "retain_until": until},
-            query={"versionId": self.version},
-            headers={BYPASS: "true" if form.cleaned_data["bypass"] else None},
+            {"mode": given["mode"] or None, "retain_until": until and until.isoformat()},
+            query={"versionId": version},
+            headers={BYPASS: "true" if given.get("bypass") else None},
         )
-        return self.done("Saved the retention.", back)

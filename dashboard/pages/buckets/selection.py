@@ -1,48 +1,49 @@
-"""Deleting, restoring, copying and moving the selected objects and folders."""
+"""The selected objects and folders: running a batch on them, restoring, and a job's progress."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
-from datetime import timedelta
+from hashlib import sha256
 from typing import Any
-from urllib.parse import quote, unquote
+from urllib.parse import unquote
 
-from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
 from core.errors import (
     InvalidArgument,
-    PreconditionFailed,
 )
 from core.wording import counted
 from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.fields import (
-    exact_text,
-    folder_path,
-)
 from dashboard.router import page
-from dashboard.views import errors_into
 from objects.services.batches.batch import MAX_ITEMS
 from rest.configuration import Json
 
 UNDO_SESSION_KEY = "dashboard_undo"
 SHOWN_FAILURES = 3
 MAX_FOLDERS = 100
+MAX_SELECTED = 1000
 _DONE = {"delete": "Deleted", "restore": "Restored", "copy": "Copied", "move": "Moved"}
 
 
-class DestinationForm(forms.Form):
-    bucket = forms.CharField(label="Destination bucket", max_length=63)
-    path = exact_text("Destination folder", help_text="Leave it empty for the top of the bucket.")
-    name = forms.CharField(strip=False, max_length=1024)
+def fingerprint(effect: object) -> str:
+    """Ties a confirmation to the effect that the user was shown."""
+    return sha256(json.dumps(effect, sort_keys=True).encode()).hexdigest()
 
 
 class SelectionPage(BucketPage):
     def selected(self, field: str) -> list[str]:
         """Values are percent-encoded, because browsers rewrite line breaks in forms."""
-        return [unquote(one) for value in self.request.POST.getlist(field) for one in value.split()]
+        values = dict.fromkeys(" ".join(self.request.POST.getlist(field)).split())
+        if len(values) > MAX_SELECTED:
+            raise InvalidArgument(f"Select at most {MAX_SELECTED:,} rows.")
+        return [unquote(one) for one in values]
+
+    def selection_fields(self) -> list[tuple[str, str]]:
+        """Hidden fields that carry the selection to the next step."""
+        posted = self.request.POST
+        return [(name, " ".join(posted.getlist(name))) for name in ("key", "folder", "version")]
 
     def expand(self) -> tuple[list[str], list[str]]:
         """The keys that fit in one batch, and the folders that need a job instead."""
@@ -86,30 +87,6 @@ class SelectionPage(BucketPage):
         return self.redirect(self.url(prefix=self.prefix))
 
 
-@page("buckets/<str:bucket>/delete/", "bucket_delete")
-class DeleteView(SelectionPage):
-    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
-        if request.POST.get("undoable") and not self.versioning.get("enabled"):
-            raise PreconditionFailed("Versioning has been turned off, so nothing was deleted.")
-        keys, folders = self.expand()
-        # A point in time includes all writes of its second.
-        before = (clock.now() - timedelta(seconds=1)).strftime("%Y-%m-%dT%H:%M:%S")
-        deleted = self.run_batch("delete", [{"key": key} for key in keys])
-        if self.versioning.get("enabled"):
-            request.session[UNDO_SESSION_KEY] = {bucket: " ".join(map(quote, deleted))}
-        return self.finish([self.start_job("delete", folder) for folder in folders], before=before)
-
-
-@page("buckets/<str:bucket>/delete-versions/", "bucket_delete_versions")
-class DeleteVersionsView(SelectionPage):
-    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
-        named = (one.partition(":") for one in self.selected("version"))
-        self.run_batch(
-            "delete", [{"key": key, "version_id": version} for version, _, key in named], "version"
-        )
-        return self.redirect(self.url(prefix=self.prefix, versions=1))
-
-
 @page("buckets/<str:bucket>/restore/", "bucket_restore")
 class RestoreView(SelectionPage):
     def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
@@ -118,64 +95,6 @@ class RestoreView(SelectionPage):
             return self.finish([self.start_job("restore", self.prefix, at=at)])
         self.run_batch("restore", [{"key": key} for key in self.selected("key")])
         return self.finish()
-
-
-@page("buckets/<str:bucket>/copy/", "bucket_copy")
-class CopyView(SelectionPage):
-    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
-        """Ask for the destination, then copy or move. A single object or folder can be renamed."""
-        sources = self.selected("folder") + self.selected("key")
-        if not sources:
-            raise InvalidArgument("Select at least one object.")
-        operation = request.POST.get("operation", "")
-        name = sources[0].removeprefix(self.prefix).removesuffix("/")
-        initial = {"bucket": bucket, "path": self.prefix, "name": name}
-        form = DestinationForm(
-            request.POST if operation in ("copy", "move") else None, initial=initial
-        )
-        if len(sources) > 1 or not name or not name.isprintable():
-            del form.fields["name"]
-            name = ""
-        if form.is_valid():
-            given = form.cleaned_data
-            folder = folder_path(given["path"]) if "path" in form.changed_data else self.prefix
-            target = folder + given.get("name", "").removesuffix("/")
-            with errors_into(form):
-                return self._transfer(operation, self.prefix + name, given["bucket"], target)
-        hidden = [(field, " ".join(request.POST.getlist(field))) for field in ("key", "folder")]
-        return self.show("copy", form=form, sources=sources, hidden=hidden)
-
-    def _transfer(self, operation: str, old: str, bucket: str, new: str) -> HttpResponse:
-        if (bucket, new) == (self.bucket, old):
-            raise InvalidArgument("Choose another bucket, folder or name.")
-        keys, folders = self.expand()
-        items = [
-            {"key": key, "dest_bucket": bucket, "dest_key": new + key.removeprefix(old)}
-            for key in keys
-        ]
-        if bucket == self.bucket:
-            _check_overlap(
-                folders,
-                [item["dest_key"] for item in items],
-                [new + one.removeprefix(old) for one in folders],
-            )
-        self.run_batch(operation, items)
-        jobs = [
-            self.start_job(
-                operation, one, dest_bucket=bucket, dest_prefix=new + one.removeprefix(old)
-            )
-            for one in folders
-        ]
-        return self.finish(jobs)
-
-
-def _check_overlap(folders: list[str], dest_keys: list[str], dest_folders: list[str]) -> None:
-    """Jobs read their folders later, so no part of the same request may write there."""
-    for folder in folders:
-        if folder.startswith(tuple(dest_folders)) or any(
-            one.startswith(folder) for one in dest_keys + dest_folders
-        ):
-            raise InvalidArgument(f"The destination overlaps the selected folder {folder}.")
 
 
 @page("buckets/<str:bucket>/progress/", "bucket_progress")

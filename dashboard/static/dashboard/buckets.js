@@ -1,4 +1,5 @@
-// Selecting rows of a listing, and the rows of a tag editor.
+// The pages of a bucket: selecting rows, row menus, copying addresses, and the rows of a tag editor.
+import "./thumbnails.js";
 
 function updateSelection({ target }) {
   const boxes = [...document.querySelectorAll("#listing tbody [type=checkbox]")];
@@ -27,5 +28,41 @@ addEventListener("click", ({ target }) => {
   row?.remove();
 });
 
-document.querySelector(".tabs [aria-current]").parentElement.scrollLeft =
-  document.querySelector(".tabs [aria-current]").offsetLeft - innerWidth / 2;
+// A row's menu opens towards the middle of the window, and follows its button.
+function placeMenu(menu) {
+  const { top, right, bottom } = menu.previousElementSibling.getBoundingClientRect();
+  const { clientWidth, clientHeight } = document.documentElement;
+  const opensDown = top < clientHeight / 2;
+  menu.style.right = `${clientWidth - right}px`;
+  menu.style.top = opensDown ? `${bottom}px` : "";
+  menu.style.bottom = opensDown ? "" : `${clientHeight - top}px`;
+}
+addEventListener("beforetoggle", ({ target }) => target.matches(".row-menu") && placeMenu(target), true);
+for (const name of ["scroll", "resize"]) {
+  addEventListener(name, () => document.querySelectorAll(".row-menu:popover-open").forEach(placeMenu));
+}
+
+addEventListener("click", async ({ target }) => {
+  target.closest(".row-menu a")?.parentElement.hidePopover();
+  const button = target.closest("[data-copy-text]");
+  if (!button) return;
+  // The clipboard API exists only on HTTPS and localhost.
+  if (navigator.clipboard) {
+    await navigator.clipboard.writeText(button.dataset.copyText);
+  } else {
+    const field = Object.assign(document.createElement("textarea"), { value: button.dataset.copyText });
+    button.after(field);
+    field.select();
+    document.execCommand("copy");
+    field.remove();
+    button.focus();
+  }
+  button.classList.add("copied");
+  setTimeout(() => button.classList.remove("copied"), 1500);
+});
+
+// A browser without a PDF viewer would download the frame's content unasked.
+const pdf = document.querySelector("[data-pdf]");
+if (pdf && navigator.pdfViewerEnabled) Object.assign(pdf, { src: pdf.dataset.pdf, hidden: false });
+
+document.querySelector("#filters:has(.is-invalid)")?.showModal();

@@ -1,135 +1,157 @@
-// The queue of uploads: picking and dropping files, progress, retry and cancel.
-import { Upload } from "./upload.js";
+// The upload panel of every page. It shows the status of the queue, and sends it the user's commands.
+import { watchFiles } from "./upload-picker.js";
 
-const PARALLEL_FILES = 4;
-const UNFINISHED = ["waiting", "running", "failed", "exists"];
+const QUEUE = new URL("upload-queue.js", import.meta.url);
+const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 const panel = document.getElementById("uploads");
-const prefix = decodeURIComponent(panel.dataset.prefix);
-const entries = [];
-const waiting = [];
-let running = 0;
-let drawing = null;
+const target = document.getElementById("upload-target")?.dataset;
+const csrf = JSON.parse(document.body.getAttribute("hx-headers"))["X-CSRFToken"];
+// Holds the number of unfinished uploads while the shared queue has entries.
+const storageKey = `uploads-${panel.dataset.user}`;
+const rows = new Map();
+let connection = null;
+let isShared = false;
+let isActive = false;
+let refreshedAt = performance.timeOrigin;
 
-const inState = (...states) => entries.filter(({ state }) => states.includes(state));
+/** The port of a queue that survives navigation, or null if this browser cannot keep one alive. */
+function openSharedQueue() {
+  if (!window.SharedWorker) return null;
+  const worker = new SharedWorker(QUEUE, {
+    type: "module",
+    name: storageKey,
+    // Only a browser that supports this option reads it.
+    get extendedLifetime() { return (isShared = true); },
+  });
+  worker.onerror = () => warn("The uploader could not be started. Reload the page and try again.");
+  return isShared ? worker.port : null;
+}
 
-function draw() {
-  drawing = null;
+async function connect() {
+  const unfinished = Number(localStorage.getItem(storageKey));
+  let port = openSharedQueue();
+  if (!port) {
+    const channel = new MessageChannel();
+    (await import(QUEUE)).attach(channel.port1);
+    port = channel.port2;
+  }
+  port.addEventListener("message", ({ data }) => {
+    if (unfinished && !data.total) warn(`The dashboard was closed during an upload, so up to ${unfinished} of the files may be missing. Upload them again.`);
+  }, { once: true });
+  port.onmessage = ({ data }) => update(data);
+  return port;
+}
+
+async function send(command, details) {
+  (await (connection ??= connect())).postMessage({ command, csrf, ...details });
+}
+
+function warn(textContent) {
+  document.getElementById("messages").append(Object.assign(document.createElement("div"), { className: "alert alert-warning", textContent }));
+}
+
+function size(bytes) {
+  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), UNITS.length - 1);
+  return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${UNITS[power]}`;
+}
+
+function duration(seconds) {
+  const minutes = Math.round(seconds / 60);
+  if (seconds < 60) return `${Math.max(Math.ceil(seconds), 1)} s`;
+  return minutes < 60 ? `${minutes} min` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+}
+
+function rate({ sentBytes, totalBytes, leftBytes, speed }) {
+  const amount = `${size(sentBytes)} of ${size(totalBytes)}`;
+  if (!isActive || speed === null) return amount;
+  return `${amount} · ${size(speed)}/s · ${speed ? `${duration(leftBytes / speed)} left` : "waiting for the server"}`;
+}
+
+function update(status) {
+  ({ isActive } = status);
+  if (isShared && status.total) localStorage.setItem(storageKey, status.unfinished);
+  else localStorage.removeItem(storageKey);
+  draw(status);
+  // A refresh would drop the user's selection or close a menu.
+  if (status.finishedAt > refreshedAt && !document.querySelector("#listing :is(:checked, :popover-open)")) {
+    refreshedAt = status.finishedAt;
+    document.body.dispatchEvent(new Event("uploaded"));
+  }
+}
+
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+function draw(status) {
+  const { counts, total, unfinished } = status;
   const words = { failed: "failed", exists: "already in the bucket", cancelled: "cancelled" };
-  panel.querySelector("[role=status]").textContent = [
-    `Uploaded ${inState("done").length} of ${entries.length}`,
-    ...Object.keys(words).filter((state) => inState(state).length)
-      .map((state) => `${inState(state).length} ${words[state]}`),
-  ].join(", ");
-  let sent = 0;
-  let total = 0;
-  for (const { upload, row } of inState("done", ...UNFINISHED)) {
-    sent += upload.sentBytes;
-    total += upload.file.size;
-    if (row) row.querySelector("progress").value = upload.sentBytes / (upload.file.size || 1);
+  const problems = Object.keys(words).filter((state) => counts[state]).map((state) => `${counts[state]} ${words[state]}`);
+  const advice = isShared ? "Uploads continue while you browse. Keep a dashboard tab open." : "Keep this page open. Until the uploads finish, links open in a new tab.";
+  setText(panel.querySelector("[data-summary]"), [`Uploaded ${counts.done} of ${total}`, ...problems].join(", "));
+  setText(panel.querySelector("[data-rate]"), rate(status));
+  setText(panel.querySelector("[data-advice]"), isActive ? advice : "");
+  panel.querySelector("progress").value = status.sentBytes / (status.totalBytes || 1);
+  const offered = { replace: counts.exists, retry: counts.failed, cancelAll: unfinished, clear: !unfinished };
+  for (const button of panel.querySelectorAll("[data-command]")) button.hidden = !offered[button.dataset.command];
+  drawRows(status.rows);
+  panel.hidden = !total;
+}
+
+// Rows are updated in place, so that their buttons keep the focus.
+function drawRows(shown) {
+  for (const [id, row] of rows) {
+    if (shown.some((one) => one.id === id)) continue;
+    row.remove();
+    rows.delete(id);
   }
-  panel.querySelector("progress").value = sent / (total || 1);
-  for (const button of panel.querySelectorAll("[data-all]")) button.hidden = !inState(button.dataset.all).length;
-  panel.querySelector("[data-cancel-all]").hidden = !inState(...UNFINISHED).length;
-  panel.hidden = false;
-}
-
-function drawSoon() {
-  drawing ??= setTimeout(draw, 200);
-}
-
-function setState(entry, state, message = "") {
-  entry.state = state;
-  entry.row?.remove();
-  entry.row = null;
-  if (["running", "failed", "exists"].includes(state)) {
-    entry.row = panel.querySelector("template").content.firstElementChild.cloneNode(true);
-    entry.row.querySelector("span").textContent = entry.path;
-    entry.row.querySelector("small").textContent = message;
-    entry.row.querySelector("button").onclick = () => cancel(entry);
-    panel.querySelector("ul").append(entry.row);
-  }
-  drawSoon();
-}
-
-function cancel(entry) {
-  entry.upload.cancel();
-  if (entry.state === "running") return;
-  entry.upload.discard();
-  setState(entry, "cancelled");
-}
-
-async function work() {
-  running++;
-  while (waiting.length) {
-    const entry = waiting.shift();
-    if (entry.state !== "waiting") continue;
-    setState(entry, "running");
-    try {
-      await entry.upload.run();
-      setState(entry, "done");
-    } catch (error) {
-      if (entry.upload.cancelled) setState(entry, "cancelled");
-      else if (error.status === 412) setState(entry, "exists", "An object with this name exists.");
-      else setState(entry, "failed", error.message);
+  for (const { id, name, message, progress } of shown) {
+    if (!rows.has(id)) {
+      rows.set(id, panel.querySelector("template").content.firstElementChild.cloneNode(true));
+      panel.querySelector("ul").append(rows.get(id));
     }
-  }
-  if (--running === 0) document.body.dispatchEvent(new Event("uploaded"));
-}
-
-function enqueue(entry) {
-  if (entry.state === "exists") entry.upload.replace = true;
-  setState(entry, "waiting");
-  waiting.push(entry);
-  if (running < PARALLEL_FILES) work();
-}
-
-function add(file, path = file.webkitRelativePath || file.name) {
-  const upload = new Upload(panel.dataset, prefix + path, file, "versioned" in panel.dataset, drawSoon);
-  entries.push({ path, upload });
-  enqueue(entries.at(-1));
-}
-
-async function addDropped(item) {
-  try {
-    if (item.isFile) return add(await new Promise(item.file.bind(item)), item.fullPath.slice(1));
-    const reader = item.createReader();
-    // Each call returns only some of a directory's entries.
-    for (let children; (children = await new Promise(reader.readEntries.bind(reader))).length;) {
-      for (const child of children) await addDropped(child);
-    }
-  } catch (error) {
-    const textContent = `${item.fullPath} could not be read and was left out: ${error.message}`;
-    panel.before(Object.assign(document.createElement("div"), { className: "alert alert-danger", textContent }));
+    const row = rows.get(id);
+    setText(row.querySelector("span"), name);
+    setText(row.querySelector("small"), message);
+    Object.assign(row.querySelector("progress"), { value: progress, hidden: Boolean(message) });
+    row.querySelector("button").onclick = () => send("cancel", { id });
   }
 }
 
-for (const button of document.querySelectorAll("[data-pick]")) {
-  const input = document.querySelector(button.dataset.pick);
-  button.onclick = () => input.click();
-  input.onchange = () => {
-    for (const file of input.files) add(file);
-    input.value = "";
-  };
-}
-for (const button of panel.querySelectorAll("[data-all]")) {
-  button.onclick = () => inState(button.dataset.all).forEach(enqueue);
-}
-panel.querySelector("[data-cancel-all]").onclick = () => inState(...UNFINISHED).forEach(cancel);
+for (const button of panel.querySelectorAll("[data-command]")) button.onclick = () => send(button.dataset.command);
 
-for (const name of ["dragover", "dragleave", "drop"]) {
-  addEventListener(name, (event) => {
-    if (!event.dataTransfer.types.includes("Files")) return;
-    event.preventDefault();
-    document.body.classList.toggle("dropping", name === "dragover");
-    if (name !== "drop") return;
-    for (const item of event.dataTransfer.items) {
-      const dropped = item.webkitGetAsEntry();
-      if (dropped) addDropped(dropped);
-      else if (item.kind === "file") add(item.getAsFile());
-    }
+if (target) {
+  watchFiles((file, path = file.webkitRelativePath || file.name) => {
+    isActive = true;
+    send("add", { target: { ...target, csrf }, key: decodeURIComponent(target.prefix) + path, file });
+    if (isShared && !Number(localStorage.getItem(storageKey))) localStorage.setItem(storageKey, 1);
   });
 }
-addEventListener("beforeunload", (event) => {
-  if (running) event.preventDefault();
+
+// A folder's page starts the queue early, so that it has the files before the user can move on.
+function resume() {
+  if (target || localStorage.getItem(storageKey) !== null) connection ??= connect();
+}
+for (const name of ["pageshow", "storage"]) addEventListener(name, resume);
+addEventListener("pagehide", () => {
+  if (!isShared || !connection) return;
+  send("leave");
+  connection = null;
 });
-addEventListener("pagehide", () => inState(...UNFINISHED).forEach(({ upload }) => upload.discard()));
+
+// Without a shared queue, this page must stay.
+addEventListener("click", (event) => {
+  const link = event.target.closest("a[href]:not([href^='#'])");
+  if (!link || !isActive || isShared) return;
+  event.preventDefault();
+  open(link.href, "_blank", "noopener");
+});
+
+// Closing the tab, reloading and going back all look the same here, so they all ask.
+let browsingUntil = 0;
+window.navigation?.addEventListener("navigate", ({ destination }) => {
+  if (isShared && destination.url.startsWith(`${location.origin}/ui/`)) browsingUntil = performance.now() + 2000;
+});
+addEventListener("beforeunload", (event) => {
+  if (isActive && performance.now() > browsingUntil) event.preventDefault();
+});

@@ -7,6 +7,20 @@ const TRANSIENT = [0, 408, 429, 500, 502, 503, 504];
 
 const failure = (status, message) => Object.assign(new Error(message), { status });
 
+// A browser opens six connections to a host, and the pages need some of them.
+let freeConnections = 4;
+const waitingRequests = [];
+
+async function withConnection(request) {
+  if (--freeConnections < 0) await new Promise((resolve) => waitingRequests.push(resolve));
+  try {
+    return await request();
+  } finally {
+    freeConnections++;
+    waitingRequests.shift()?.();
+  }
+}
+
 export class Upload {
   #session = null;
   #stored = new Set();
@@ -87,7 +101,9 @@ export class Upload {
 
   async #send(method, path, body, headers) {
     for (let attempt = 0; !this.cancelled; attempt++) {
-      const { status, response } = await this.#request(method, path, body, headers);
+      const { status, response } = await withConnection(
+        () => (this.cancelled ? { status: 0 } : this.#request(method, path, body, headers)),
+      );
       if (status >= 200 && status < 300) return response;
       this.#sent.delete(path);
       if (!TRANSIENT.includes(status) || attempt === RETRY_DELAYS_MS.length) {
@@ -107,8 +123,8 @@ export class Upload {
     if (method === "PUT") {
       this.#requests.add(request);
       request.upload.onprogress = ({ loaded }) => {
+        this.onProgress(Math.max(loaded - (this.#sent.get(path) ?? 0), 0));
         this.#sent.set(path, loaded);
-        this.onProgress();
       };
     }
     return new Promise((resolve) => {

@@ -1,0 +1,51 @@
+"""Emptying a bucket, after showing what it holds and asking for its name."""
+
+from __future__ import annotations
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+
+from core.errors import AccessDenied
+from dashboard.form_fields import require_typed
+from dashboard.pages.buckets.base import BucketPage
+from dashboard.pages.buckets.fields import flag
+from dashboard.router import page
+from dashboard.views import errors_into
+
+_COUNTS = ("objects", "noncurrent_versions", "delete_markers", "open_uploads")
+
+
+class EmptyForm(forms.Form):
+    bypass_governance = flag("Also delete the versions under governance retention")
+    confirm = forms.CharField(required=False, widget=forms.TextInput({"autocomplete": "off"}))
+
+
+@page("buckets/<str:bucket>/empty/", "bucket_empty")
+class EmptyView(BucketPage):
+    tab = "settings"
+
+    def get(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        return self._page(EmptyForm())
+
+    def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
+        form = EmptyForm(request.POST)
+        if self._may_delete() and form.is_valid() and require_typed(form, "confirm", bucket):
+            with errors_into(form):
+                job = self.api.post(f"{self.resource}/empty", form.cleaned_data)
+                return self.redirect(self.url("progress", job=job["id"]))
+        return self._page(form)
+
+    def _may_delete(self) -> bool:
+        return self.may("s3:DeleteObject", "") or self.may("s3:DeleteObjectVersion", "")
+
+    def _page(self, form: EmptyForm) -> HttpResponse:
+        contents = self.api.get(f"{self.resource}/empty")
+        if not self._may_delete():
+            raise AccessDenied("You may not delete objects in this bucket.")
+        if not (contents["governed_versions"] and self.may("s3:BypassGovernanceRetention", "")):
+            del form.fields["bypass_governance"]
+        form["confirm"].label = f"Type {self.bucket} to confirm"
+        is_empty = not any(contents[name] for name in _COUNTS)
+        return self.show(
+            "empty", title="Empty bucket", form=form, contents=contents, is_empty=is_empty
+        )
