@@ -2,6 +2,10 @@
 `python manage.py s3_compatibility > docs/s3-compatibility.md`.
 """
 
+import textwrap
+
+import botocore.session
+
 from objects.access.operations import OPERATIONS
 from s3.handlers.absent import StandIn
 from s3.operations import TABLE, is_implemented
@@ -156,9 +160,16 @@ def _unsupported_headers() -> str:
 
 
 def _summary() -> str:
-    names = {row.name for row in TABLE}
+    model = botocore.session.get_session().get_service_model("s3")
+    names = {name for name in model.operation_names if not model.operation_model(name).deprecated}
     served = {row.name for row in TABLE if is_implemented(row)}
-    return f"{len(served)} of {len(names)} operations are served.\n"
+    text = (
+        f"{len(served & names)} of the {len(names)} operations in botocore's model of S3 are"
+        " served, not counting deprecated names. The tables also have"
+        f" {len(served - names)} served operations from outside that model, for browsers, S3"
+        f" Control, MinIO's clients and replication: {', '.join(sorted(served - names))}."
+    )
+    return textwrap.fill(text, 100) + "\n"
 
 
 def _section(level: str, title: str, path: str) -> str:

@@ -1,5 +1,6 @@
 """The operations table: complete, and never mistaken about what a request means."""
 
+import re
 from urllib.parse import parse_qsl
 
 import botocore.session
@@ -124,3 +125,11 @@ def test_the_compatibility_page_is_current() -> None:
     page = REPOSITORY / "docs" / "s3-compatibility.md"
 
     assert page.read_text() == compat_page.page()
+
+
+def test_the_compatibility_page_counts_only_operations_of_s3() -> None:
+    page, of_s3 = compat_page.page(), set(MODEL.operation_names)
+    listed = of_s3.intersection(re.findall(r"^\| (\w+) \|", page, re.M))
+    served = of_s3.intersection(re.findall(r"^\| (\w+) \|.* served \|$", page, re.M))
+
+    assert f"\n{len(served)} of the {len(listed)} operations" in page
