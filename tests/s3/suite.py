@@ -1,8 +1,7 @@
-"""Runs a public S3 compatibility suite against a store of its own:
-`make conformance SUITE=<bare git directory> KIT=<directory of run_s3tests.sh> [ARGS="-g copy"]`.
+"""Runs ceph/s3-tests against a temporary store: `make conformance SUITE=<clone> [ARGS="-k copy"]`.
 
-Here: a fresh store, the six accounts the suite wants, their keys in the environment of the kit's
-script. Not here: the suite, its selection of cases and its report; nothing of them is kept.
+This module prepares the store and the suite's six accounts. `suite_runner.py` then runs the suite,
+unless `KIT` names the directory of another runner, which gets the accounts in its environment.
 """
 
 from __future__ import annotations
@@ -13,8 +12,11 @@ import shlex
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
+from tests.s3 import suite_runner
 from tests.s3.accounts import create_account, create_user
 from tests.support.local_store import LocalStore
 
@@ -65,7 +67,7 @@ def join_entry_cell(store: LocalStore, entry: LocalStore) -> str:
     return entry.access.endpoint.removeprefix("http://")
 
 
-def run(suite: Path, kit: Path, arguments: list[str], home: Path, forwarded: bool = False) -> int:
+def run(runner: Callable[[dict[str, str]], int], home: Path, forwarded: bool = False) -> int:
     """Start a store in `home`, run the suite against it, stop the store."""
     store = LocalStore(home / "home" if forwarded else home, SETTINGS)
     entry = LocalStore(home / "entry", SETTINGS)
@@ -77,35 +79,45 @@ def run(suite: Path, kit: Path, arguments: list[str], home: Path, forwarded: boo
         store.manage("tier", "add", "GLACIER", *remote, "--read-through")
         for key in ("testkey-1", "testkey-2"):
             store.manage("kms", "create", key)
-        environment = {**os.environ, **suite_environment(store)}
+        environment = suite_environment(store)
         if forwarded:
             environment["S3_ENDPOINT"] = join_entry_cell(store, entry)
-        # One lifecycle case sleeps for the whole of the default time-out of 120 s.
-        command = ["bash", str(kit / "run_s3tests.sh"), str(suite), "-t", "300", *arguments]
-        return subprocess.run(command, env=environment, check=False).returncode
+        return runner(environment)
     finally:
         entry.stop()
         store.stop()
 
 
+def run_kit(kit: Path, suite: Path, arguments: list[str], accounts: dict[str, str]) -> int:
+    """Run the suite with another runner."""
+    script, timeout = kit / "run_s3tests.sh", str(suite_runner.CASE_TIMEOUT_S)
+    command = ["bash", script, suite, "-t", timeout, *arguments]
+    return subprocess.run(command, env=os.environ | accounts, check=False).returncode
+
+
 def main() -> int:
     """Read the command line and run."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("suite", type=Path, help="bare git directory of the suite")
-    parser.add_argument("kit", type=Path, help="directory that holds run_s3tests.sh")
-    parser.add_argument("--arguments", default="", help="passed on to run_s3tests.sh")
+    parser.add_argument("suite", type=Path, help="a checkout or bare clone of ceph/s3-tests")
+    parser.add_argument("kit", nargs="?", help="directory of a run_s3tests.sh to use instead")
+    parser.add_argument("--arguments", default="", help="passed on to pytest, or to the kit")
     parser.add_argument(
         "--forwarded", action="store_true", help="go through a cell that holds no bucket"
     )
     asked = parser.parse_args()
-    if not (asked.kit / "run_s3tests.sh").is_file():
-        print(f"There is no run_s3tests.sh in {asked.kit}.", file=sys.stderr)
-        return 2
-    with tempfile.TemporaryDirectory(prefix="objstore-suite-") as home:
-        arguments = shlex.split(asked.arguments)
-        return run(
-            asked.suite.resolve(), asked.kit.resolve(), arguments, Path(home), asked.forwarded
-        )
+    suite, arguments = asked.suite.resolve(), shlex.split(asked.arguments)
+    if asked.kit and not Path(asked.kit, "run_s3tests.sh").is_file():
+        parser.error(f"There is no run_s3tests.sh in {asked.kit}.")
+    with (
+        tempfile.TemporaryDirectory(prefix="objstore-suite-") as home,
+        tempfile.TemporaryDirectory(prefix="objstore-s3-tests-") as copy,
+    ):
+        if asked.kit:
+            runner = partial(run_kit, Path(asked.kit).resolve(), suite, arguments)
+        else:
+            suite_runner.prepare(suite, Path(copy))
+            runner = partial(suite_runner.run, Path(copy), arguments)
+        return run(runner, Path(home), asked.forwarded)
 
 
 if __name__ == "__main__":
