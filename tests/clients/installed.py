@@ -52,7 +52,7 @@ def install_s3fs() -> None:
 
 def install_sdk() -> None:
     """aws-sdk-js v3, as its lock names it."""
-    target = HOME / "npm"
+    target = (HOME / "npm").resolve()  # npm takes a prefix behind a symlink for another package
     lock = PROGRAMS / "package-lock.json"
     if _is_newer(target / ".installed", lock):
         return
