@@ -19,10 +19,10 @@ SECTIONS = (
     Section(
         "Objects",
         "Upload, download, list, search, query and share objects.",
-        "objects listing search select presign",
+        "objects listing search select presign object_metadata",
     ),
     Section("Uploads", "Resumable uploads in parts.", "uploads"),
-    Section("Batch operations", "Delete, copy, move or restore many objects.", "batch"),
+    Section("Batch operations", "Delete, copy, move or restore many objects.", "batch emptying"),
     Section("Versions", "Keep and restore earlier versions.", "versions bucket_versioning"),
     Section("Lifecycle", "Expire and move objects by age.", "lifecycle bucket_lifecycle"),
     Section(
