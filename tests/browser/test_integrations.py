@@ -25,6 +25,7 @@ def minio():
 def follow(page, *links):
     for name in links:
         page.get_by_role("main").get_by_role("link", name=name).click()
+        page.wait_for_load_state()
 
 
 def fill(page, values):
@@ -35,6 +36,7 @@ def fill(page, values):
 def press(page, button, outcome):
     page.get_by_role("button", name=button, exact=True).click()
     expect(page.get_by_role("main")).to_contain_text(outcome)
+    page.wait_for_load_state()
 
 
 def test_a_webhook_is_tested_added_and_removed(page):
@@ -77,7 +79,8 @@ def test_backups_go_to_a_new_destination_without_a_restart(page, minio):
     press(page, "Test", "The test passed.")
     for button in ("Save", "Back up now"):
         page.get_by_role("button", name=button).click()
-        confirm(page)
+        with page.expect_navigation():
+            confirm(page)
     expect(page.get_by_text("Queued a backup.")).to_be_visible()
     expect(page.get_by_text("In progress")).to_be_hidden(timeout=240_000)
     expect(page.get_by_text("Verified", exact=True).first).to_be_visible()
@@ -101,6 +104,15 @@ def test_minio_is_imported_followed_and_cut_over(page, rest, minio, tmp_path):
     fill(page, {"Endpoint": minio.url, **KEYS})
     press(page, "Test", "listed its buckets")
     press(page, "Connect", "staying")
+    mc.run("admin", "cluster", "iam", "export", "old", "--output", str(tmp_path / "iam.zip"))
+    page.get_by_label("Export file").set_input_files(tmp_path / "iam.zip")
+    page.get_by_label("Only those chosen").check()
+    press(page, "Start the dry run", "Choose at least one bucket.")
+    page.get_by_label("moving").check()
+    press(page, "Start the dry run", "Upload a fresh export")
+    expect(page.get_by_role("main")).to_contain_text("1 user, 0 groups")
+
+    follow(page, "Choose again")
     page.get_by_label("moving").check()
     page.get_by_label("Read them from MinIO").check()
     assert_accessible(page)
@@ -109,6 +121,7 @@ def test_minio_is_imported_followed_and_cut_over(page, rest, minio, tmp_path):
     assert '"moving"' not in rest("GET", "buckets").text
     assert_accessible(page)
 
+    page.get_by_label("Copy, then follow").check()
     press(page, "Start the import", "First stop all writes")
     old.put_object(Bucket="moving", Key="late", Body=b"late")
     minio.stop()
@@ -123,6 +136,15 @@ def test_minio_is_imported_followed_and_cut_over(page, rest, minio, tmp_path):
     assert "minio-app" in rest("GET", "users").text
     assert_accessible(page)
 
-    follow(page, "remove the remote")
+    page.get_by_label("Applications no longer write").check()
+    press(page, "Repeat the last pass", "Type minio to confirm.")
+
+    page.goto("/ui/integrations/remotes/")
+    follow(page, "Edit minio")
+    fill(page, {"Bandwidth per second": "10 MB"})
+    press(page, "Test", "The test passed.")
+    press(page, "Save", "10 MiB/s")
+    follow(page, "Remove minio")
+    assert_accessible(page)
     fill(page, {"Type its name to confirm": "minio"})
     press(page, "Remove remote", "Removed minio.")

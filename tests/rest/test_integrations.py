@@ -10,6 +10,7 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from buckets.models import StorageClass
 from core.config import config, override
 from core.names import random_hex
+from core.settings.redis_url import RedisAddress
 from objects.tiers import probe, remote
 from objstore_backup import settings
 from objstore_backup.models import BackupSettings
@@ -114,6 +115,16 @@ def test_editing_a_webhook_keeps_its_secrets_and_shows_none(client, name):
     assert (headers["Authorization"], later["Authorization"]) == ("Bearer s3cret-token", None)
     assert EventTarget.objects.filter(name=name, format="minio", tenant=None).exists()
     assert "s3cret" not in client.get(f"{UI}/{edit}").text + client.get(f"{UI}/targets/").text
+
+
+@pytest.mark.parametrize(("kind", "field"), [("redis", "stream"), ("celery", "queue")])
+def test_an_edited_broker_target_keeps_its_stream_or_queue(client, name, redis_url, kind, field):
+    given = {"name": name, "url": redis_url, "task": "app.uploaded", field: name}
+    save(client, f"targets/new/?kind={kind}", **given)
+    save(client, f"targets/{name}/edit/", format="minio")
+    assert PASSED in trial(client, f"targets/{name}/edit/")
+    with RedisAddress.parse(redis_url).client(timeout_s=30) as redis:
+        assert redis.delete(name) == 1
 
 
 def test_a_target_in_use_names_its_buckets_before_it_is_removed(client, api, other, bucket, name):

@@ -7,6 +7,7 @@ from typing import Any
 
 from django import forms
 
+from dashboard.form_fields import require_typed
 from dashboard.pages.integrations.forms import tenant_choices
 from dashboard.pages.integrations.remotes import RemoteForm
 from rest.configuration import Json
@@ -147,10 +148,9 @@ class NextRunForm(forms.Form):
 class StartForm(NextRunForm):
     mode = forms.ChoiceField(
         choices=[("follow", "Copy, then follow until the cut-over"), ("copy", "Copy once")],
-        initial="follow",
         widget=forms.RadioSelect,
-        help_text="Following carries new writes and deletes, so applications can go on using the"
-        " source meanwhile.",
+        help_text="Following lets applications go on using the source. It also deletes imported"
+        " objects here once the source no longer has them, including those of earlier imports.",
     )
 
     def body(self) -> Json:
@@ -170,6 +170,15 @@ class CutOverForm(NextRunForm):
 
     def body(self) -> Json:
         return super().body() | {"finish": True}
+
+
+class RepeatForm(CutOverForm):
+    """After a cut-over, the source may have been emptied, and this store has the only copy."""
+
+    confirmation = forms.CharField(label="Type the remote's name to confirm", required=False)
+
+    def clean(self) -> None:
+        require_typed(self, "confirmation", self.run["remote"])
 
 
 def _file(form: forms.Form) -> Json:

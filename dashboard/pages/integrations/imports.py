@@ -17,6 +17,7 @@ from dashboard.pages.integrations.forms import IntegrationForm, errors_into_fiel
 from dashboard.pages.integrations.import_forms import (
     CutOverForm,
     NextRunForm,
+    RepeatForm,
     ScopeForm,
     SourceForm,
     StartForm,
@@ -120,7 +121,7 @@ class ImportRunView(ImportPage):
             ],
             finding_count=sum(run["problems"].values()),
             form=form_class(run=run) if form_class else None,
-            is_cut_over=form_class is CutOverForm,
+            is_cut_over=run["mode"] == "follow" and run["state"] != "cancelled",
         )
 
     def post(self, request: HttpRequest, import_id: UUID) -> HttpResponse:
@@ -150,8 +151,10 @@ class ImportRunView(ImportPage):
 
 
 def _next_form(run: Json) -> type[NextRunForm] | None:
-    if run["mode"] == "follow" and run["state"] in ("following", "finished"):
+    if run["state"] == "following":
         return CutOverForm
+    if run["mode"] == "follow" and run["finished"]:
+        return RepeatForm if run["problems"] else None
     if run["state"] == "finished" or (run["state"] == "cancelled" and run["mode"] != "dry_run"):
         return StartForm
     return None
