@@ -11,11 +11,10 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.gzip import gzip_page
 from django.views.decorators.http import conditional_page
 from django.views.generic import RedirectView
-from drf_spectacular.views import SpectacularSwaggerSplitView
 
 from rest import resources
 from rest.problems import problem
-from rest.reference.document import DocumentView
+from rest.reference.document import DocumentView, ReferenceView
 from rest.router import PREFIX, ROUTES
 
 for _module in iter_modules(resources.__path__, f"{resources.__name__}."):
@@ -36,7 +35,7 @@ urlpatterns = [
     path(PREFIX, RedirectView.as_view(pattern_name="api_docs")),
     path(f"{PREFIX}schema/", _schema, name="schema"),
     path(f"{PREFIX}schema", _schema),
-    path(f"{PREFIX}docs/", SpectacularSwaggerSplitView.as_view(), name="api_docs"),
+    path(f"{PREFIX}docs/", ReferenceView.as_view(), name="api_docs"),
     path(f"{PREFIX}docs", RedirectView.as_view(pattern_name="api_docs")),
     re_path(r"^(?:api|buckets)/", _not_found),
 ]

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from functools import cache
 from typing import Any
@@ -12,7 +13,7 @@ from django.http import HttpResponse
 from drf_spectacular.generators import SchemaGenerator
 from drf_spectacular.renderers import OpenApiJsonRenderer, OpenApiYamlRenderer
 from drf_spectacular.utils import extend_schema
-from drf_spectacular.views import SpectacularAPIView
+from drf_spectacular.views import SpectacularAPIView, SpectacularSwaggerSplitView
 from rest_framework.request import Request
 
 from rest.reference.example_builder import Json, add_examples
@@ -65,3 +66,15 @@ class DocumentView(SpectacularAPIView):
             "Cache-Control": "no-cache",
         }
         return HttpResponse(body, content_type=renderer.media_type + charset, headers=headers)
+
+
+class ReferenceView(SpectacularSwaggerSplitView):
+    """Swagger UI for the document."""
+
+    @extend_schema(exclude=True)
+    def get(self, request: Request, *args: Any, **kwargs: Any) -> Any:
+        """Start with all sections closed, so that the page is a table of contents."""
+        response = super().get(request, *args, **kwargs)
+        options = {"deepLinking": True, "docExpansion": "none", "defaultModelsExpandDepth": 0}
+        response.data["settings"] = json.dumps(options)
+        return response

@@ -44,6 +44,7 @@ SECTIONS = (
     Section(
         "Usage and limits", "Storage, traffic, quotas and rate limits.", "usage traffic limits"
     ),
+    Section("Integrations", "The outside services that a tenant may use.", "integrations"),
     Section("Events", "Bucket notifications and their targets.", "events bucket_notifications"),
     Section("Replication and import", "Copy to and from other servers.", "replication remotes"),
     Section("CDNs", "Attach buckets to caches, and purge them.", "cdn"),
@@ -55,6 +56,7 @@ SECTIONS = (
     ),
     Section("Cluster", "Nodes, drives and the default storage policy.", "cluster default_policy"),
     Section("Durability", "Which failures stored data survives.", "durability"),
+    Section("Database backups", "Backups of the metadata.", "backups"),
     Section("Namespace", "Several stores that act as one.", "namespace"),
     Section("Jobs", "Background jobs and consumers of the change feed.", "jobs feed"),
     Section("Diagnostics", "The audit log, and this host's metrics.", "audit debug"),

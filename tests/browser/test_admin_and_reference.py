@@ -26,11 +26,12 @@ def test_the_admins_lists_forms_and_widgets_work(page):
 
 def test_the_api_reference_sends_a_request(page):
     open_protected(page, "/api/v1/docs/")
-    operation = page.locator("#operations-Access_keys-get_access_key_list")
-    expect(operation).to_contain_text("List access keys")
+    page.get_by_role("link", name="Buckets", exact=True).click()
+    operation = page.locator("#operations-Buckets-get_bucket_list")
+    expect(operation).to_contain_text("List the tenant's buckets")
 
     operation.locator(".opblock-summary-control").click()
-    expect(operation).to_contain_text("AKIAEXAMPLE")
+    expect(operation).to_contain_text('"name": "photos"')
     operation.get_by_role("button", name="Try it out").click()
     operation.get_by_role("button", name="Execute").click()
 

@@ -41,7 +41,8 @@ def main(program, *options):
         command += ["--checks", "not_a_server_error,response_schema_conformance"]
         command += ["--phases", "coverage,fuzzing", "--max-examples", "20", "--seed", "1"]
         # These would connect to generated addresses.
-        command += ["--exclude-path-regex", "/(remotes|event-targets|storage-classes|tiers)"]
+        outside = "remotes|event-targets|storage-classes|tiers|cdns|backups|connection-tests"
+        command += ["--exclude-path-regex", f"/({outside})"]
         command += ["--suppress-health-check", "all", "--request-timeout", "60", *options]
         status = subprocess.run(command, cwd=store.home, check=False).returncode
         for line in (store.home / "logs" / "console.log").read_text().splitlines():

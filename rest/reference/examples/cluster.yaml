@@ -1,6 +1,6 @@
 requests:
   put_default_policy: {policy: ec-6-3}
-  post_drive_list: {path: /mnt/disk4}
+  post_drive_list: {path: /mnt/example-disk}
   patch_drive: {weight: 2.0}
   patch_job_type: {steps_per_s: 20}
   put_group_reservation: {tenant: acme}
@@ -14,7 +14,7 @@ responses:
   AccessLevel: {<<: *level, level: infrequent, mapped: true}
   Cell: {name: east, is_directory: true, buckets: 14, fill: 0.25, accepts_buckets: true, addresses: ["east.example.com:9007"]}
   DefaultPolicy: {policy: ec-6-3, source: operator, survives: {hosts: 1, zones: 1, drives: 3}, following_buckets: 14}
-  Drive: {id: 4, node: node-1, path: /mnt/disk4, state: active, group: default, weight: 1.0, size_bytes: 4000000000000, free_bytes: 3000000000000}
+  Drive: {id: 4, node: node-1, path: /mnt/example-disk, state: active, group: default, weight: 1.0, size_bytes: 4000000000000, free_bytes: 3000000000000}
   DrainJobs: {jobs: [{type: drain}]}
   Failover: {buckets: 13, without_standby: 1, examples: [scratch]}
   FeedCursor: {name: events, state: active, lag_s: 0.4}

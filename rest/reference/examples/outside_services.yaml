@@ -43,7 +43,7 @@ responses:
   EventPage: {results: [*record], next_cursor: EXAMPLE-CURSOR}
   EventTarget: {name: uploads, kind: webhook, format: s3, arn: "arn:objstore:sqs:::uploads", address: "https://app.example.com"}
   FailedTransfer: {destination: *destination, action: put, last_error: Connection refused}
-  Import: {remote: offsite, buckets: [photos], mode: dry_run, pending_bytes: 2516582400}
+  Import: {remote: offsite, buckets: [photos], mode: dry_run, state: running, pending_bytes: 2516582400}
   KmsKey: {name: payroll, version: 1}
   Link: {destination: *destination, lag_s: 1.5, pending_objects: 1, pending_bytes: 2097152, runs_as: "arn:aws:iam::123456789012:root"}
   Notifications: *notifications
