@@ -15,7 +15,7 @@ import pytest
 from playwright.sync_api import expect
 
 from core.names import random_hex
-from tests.browser.support import assert_accessible
+from tests.browser.support import TIMEOUT_MS, assert_accessible
 from tests.support.images import image
 
 pytestmark = pytest.mark.cluster
@@ -180,6 +180,10 @@ def test_an_upload_continues_on_other_pages(page, rest, bucket, held_console, tm
     sees(page, "Uploaded 0 of 1")
     assert questions == []
     assert_accessible(page)
+    with page.context.browser.new_context(storage_state=page.context.storage_state()) as restarted:
+        later = restarted.new_page()
+        later.goto(page.url, timeout=TIMEOUT_MS)
+        sees(later, "The dashboard was closed during an upload")
     page.reload()
     released.set()
     sees(page, "Uploaded 1 of 1")

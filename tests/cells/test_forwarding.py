@@ -172,6 +172,13 @@ def test_a_batch_copies_across_cells_and_refuses_what_must_be_atomic(east, west)
     for bucket, other in ((here, there), (there, here)):
         got = east.s3.get_object(Bucket=bucket, Key="copy")
         assert (got["Body"].read(), got["ServerSideEncryption"]) == (other.encode(), "AES256")
+    for guard, replaced in (
+        ({"overwrite": False}, 0),
+        ({"dest_unmodified_since": "2001-01-01"}, 0),
+        ({"dest_unmodified_since": "2999-01-01"}, 2),
+    ):
+        guarded = {"operation": "copy", "operations": [item | guard for item in items]}
+        assert east.rest("POST", "batch", json=guarded).json()["succeeded"] == replaced
 
     prefix = {
         "operation": "copy",

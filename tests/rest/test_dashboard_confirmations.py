@@ -98,7 +98,9 @@ def test_a_destination_that_cannot_be_listed_is_not_taken_for_empty(api, bucket,
         f"/ui/buckets/{bucket}/copy/",
         {"key": "a", "name": "a", "other_bucket": versioned},
     )
-    assert "Not every name" in ui.post(url, fields | {"operation": "copy"}).text
+    asked = ui.post(url, fields | {"operation": "copy"})
+    assert "Not every name" in asked.text
+    fields["seen"] = asked.context["seen"]
     assert "was not replaced" in ui.post(url, fields | {"operation": "copy:skip"}, follow=True).text
     assert contents(api, versioned) == {"a": "unseen"}
 
@@ -112,7 +114,8 @@ def test_a_permanent_delete_shows_what_goes(api, ui, bucket):
     put(api, bucket, "p/3")
     again = ui.post(url, fields | {"seen": asked.context["seen"]})
     assert "Delete 4 objects" in again.text
-    ui.post(url, fields | {"seen": again.context["seen"]})
+    put(api, bucket, "p/4")
+    ui.post(url, fields | {"seen": again.context["seen"], "regardless": "on"})
     assert contents(api, bucket) == {}
 
 

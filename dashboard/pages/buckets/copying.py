@@ -104,9 +104,12 @@ class CopyView(SelectionPage):
         replaces = False
         if conflicts:
             question = self._question(operation, transfer, conflicts)
-            replaces = answer == "replace" and self.request.POST.get("seen") == question["seen"]
-            if not replaces and answer != "skip":
-                return question | {"has_changed": answer == "replace"}
+            if (
+                answer not in ("replace", "skip")
+                or self.request.POST.get("seen") != question["seen"]
+            ):
+                return question | {"has_changed": bool(answer)}
+            replaces = answer == "replace"
         # The commit checks these guards, so what is written after the comparison is not replaced.
         vacant: Json = {"overwrite": False}
         guards: dict[str, Json] = {

@@ -25,7 +25,7 @@ class DeleteView(SelectionPage):
         if request.POST.get("undoable") and not self.versioning.get("enabled"):
             raise PreconditionFailed("Versioning has been turned off, so nothing was deleted.")
         keys, folders = self.expand()
-        if request.POST.get("review"):
+        if request.POST.get("review") and not request.POST.get("regardless"):
             entries = self._entries()
             if request.POST.get("seen") != (seen := fingerprint(entries)):
                 return self.show(

@@ -12,7 +12,7 @@ from rest.in_process import Api
 from rest.pagination import MAX_LIMIT, decode_cursor, encode_cursor
 
 COLUMNS = {"name": "Name", "size": "Size", "modified": "Modified"}
-MAX_SORTED_ENTRIES = 10_000
+MAX_SORTED_ENTRIES = 50_000
 MAX_SORT_S = 10
 
 # The sorted value as text, and the key, which breaks ties. A folder's value is empty.

@@ -24,7 +24,10 @@ from rest.configuration import Json
 class RetentionForm(forms.Form):
     mode = forms.ChoiceField(label="Retention", required=False, choices=MODES)
     until = date_field("Until the end of")
-    bypass = flag("Bypass governance retention", help_text="Needed to shorten or remove it.")
+    bypass = flag(
+        "Bypass governance retention",
+        help_text="Needed to shorten or remove it, or to change its mode.",
+    )
     confirm = forms.CharField(
         label=f"Type {COMPLIANCE} to confirm",
         required=False,

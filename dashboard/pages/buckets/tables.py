@@ -39,7 +39,7 @@ class QueryForm(forms.Form):
     format = forms.ChoiceField(choices=choices(["csv", "parquet"]), widget=forms.HiddenInput)
     compression = forms.CharField(required=False, widget=forms.HiddenInput)
     delimiter = forms.ChoiceField(choices=choices(_DELIMITERS), required=False)
-    header = flag("First row has the column names", initial=True)
+    header = flag("Header row", initial=True)
 
 
 def query_form(key: str, kind: str, start: bytes) -> QueryForm | None:
