@@ -113,7 +113,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The cell {{ $labels.cell }} does not report to the directory."}
 
-      - alert: ObjstoreStandbyLag
+      - alert: ObjstoreBucketStandbyLag
         expr: max(objstore_namespace_standby_lag_seconds) > 900
         labels: {severity: warning}
         annotations: {summary: "A standby is over 15 minutes behind its bucket."}
