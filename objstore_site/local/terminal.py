@@ -92,7 +92,7 @@ objstore is ready after {self._seconds()}.
   secret key {secret and shown("secret_key")}
 
 {durability}
-Back up {_short(config.crypto.master_key_file.parent)}: with it, a lost database can be rebuilt from the drives.
+Back up {_short(config.crypto.master_key_file.parent)} with `objstore keys export FILE`: you need these keys to recover the store.
 
 Try, in another terminal:
 
