@@ -4,6 +4,7 @@ SHELL := /bin/bash
 VENV := .venv
 PYTHON := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
+MKDOCS := $(VENV)/docs/bin/python -m mkdocs
 FIND_PYTHON = bash requirements/interpreter.sh
 # Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.
 COMPILE = $(PYTHON) -m compileall -q $(dir $(wildcard */__init__.py))
@@ -14,7 +15,7 @@ TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
 TESTS ?= tests
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-quick test-extended lint types format bench chaos cluster-test deploy-check clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-quick test-extended lint types docs docs-serve format bench chaos cluster-test deploy-check clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -65,9 +66,9 @@ test-quick: venv ## The unit and architecture tests, without start-up, rebuild a
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit \
 		--ignore tests/unit/objstore_site --ignore tests/unit/journal/rebuild
 
-test-extended: venv ## Slow variants and controls of the whole-store tests, which `make test` leaves out
+test-extended: venv ## What `make test` leaves out: slow whole-store tests, and the manual's examples that need their own store
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/cells
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/cells tests/manual
 
 lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .
@@ -78,8 +79,20 @@ format: venv-dev ## Format the code and apply automatic lint fixes
 	$(VENV)/bin/ruff format .
 	$(VENV)/bin/ruff check --fix .
 
-types: venv-dev ## Strict mypy on every source package
+types: venv-dev ## Run strict mypy on the source, except for the older modules that pyproject.toml lists
 	$(VENV)/bin/mypy
+
+$(VENV)/docs/.installed: $(STAMP) requirements/docs.txt
+	@echo "Installing MkDocs into $(VENV)/docs"
+	@$(PYTHON) -m venv --clear --without-pip $(VENV)/docs
+	@$(PYTHON) -m pip --python $(VENV)/docs/bin/python install --quiet --disable-pip-version-check --prefer-binary -r requirements/docs.txt
+	@touch $@
+
+docs: $(VENV)/docs/.installed ## Build the manual into build/docs; a broken link or anchor fails the build
+	$(MKDOCS) build --strict
+
+docs-serve: $(VENV)/docs/.installed ## Serve the manual at http://127.0.0.1:8000
+	$(MKDOCS) serve $(ARGS)
 
 bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory, sustained writes and listings
 	$(PYTHON) -m benchmarks $(ARGS)
@@ -97,8 +110,8 @@ clients: $(VENV)/.installed-clients ## Test real clients, including rclone, rest
 	-@$(PYTHON) -m tests.clients.installed aws-sdk-js rclone restic
 	CLIENTS=$(CLIENTS) $(PYTHON) -m pytest --timeout 900 -rs -m "not chaos" $(ARGS) tests/clients
 
-conformance: venv ## Run a public S3 suite against a temporary store: SUITE=<git dir> KIT=<dir> [ARGS="-g copy"] [FORWARDED=1]
-	@[ -n "$(SUITE)" ] && [ -n "$(KIT)" ] || { echo "make conformance SUITE=<bare git directory of the suite> KIT=<directory of run_s3tests.sh> [ARGS=\"-g copy -n 2\"]" >&2; exit 2; }
+conformance: venv ## Run ceph/s3-tests against a temporary store: SUITE=<clone> [ARGS="-k copy"] [FORWARDED=1] [KIT=<another runner>]
+	@[ -n "$(SUITE)" ] || { echo "make conformance SUITE=<clone of ceph/s3-tests> [ARGS=\"-k copy\"]" >&2; exit 2; }
 	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)" $(if $(FORWARDED),--forwarded)
 
 swift-conformance: venv ## Run Swift's functional tests against a temporary store: SUITE=<checkout of openstack/swift> [ARGS="-k Slo"]

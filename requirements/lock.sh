@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Resolve *.in afresh and write the pinned locks: base.txt, test.txt (on top of it), clients.txt and dev.txt (on top
-# of both), and clients-s3fs.txt, which is an environment of its own.
+# of both), and clients-s3fs.txt and docs.txt, each of which is an environment of its own.
 # Run by `make lock` with the oldest supported Python, so that the pins install on every later one.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -22,9 +22,11 @@ for name in base test clients dev; do
     } > "$name.txt"
     cp "$scratch/now" "$scratch/have"
 done
-"$python" -m venv "$scratch/s3fs"
-"$scratch/s3fs/bin/pip" install --quiet --prefer-binary -r clients-s3fs.in
-{
-    echo "# Pinned by \`make lock\` from clients-s3fs.in: do not edit by hand."
-    "$scratch/s3fs/bin/pip" freeze --exclude pip --exclude setuptools | sort -f
-} > clients-s3fs.txt
+for name in clients-s3fs docs; do
+    "$python" -m venv "$scratch/$name"
+    "$scratch/$name/bin/pip" install --quiet --prefer-binary -r "$name.in"
+    {
+        echo "# Pinned by \`make lock\` from $name.in: do not edit by hand."
+        "$scratch/$name/bin/pip" freeze --exclude pip --exclude setuptools | sort -f
+    } > "$name.txt"
+done

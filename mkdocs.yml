@@ -1,0 +1,124 @@
+site_name: objstore
+site_description: A self-hosted, distributed, S3-compatible object store
+site_dir: build/docs
+strict: true
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+hooks: [docs/theme/hooks.py]
+exclude_docs: |
+  *.py
+  __pycache__/
+not_in_nav: |
+  /adr/0*.md
+  /repository/
+
+theme:
+  name: material
+  font: false  # The site loads nothing from other hosts.
+  icon: {logo: material/database}
+  features: [content.code.copy, navigation.footer, search.highlight]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+extra_css: [theme/manual.css]
+
+markdown_extensions:
+  - pymdownx.highlight: {pygments_lang_class: true}
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # The same anchors as GitHub's.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+
+nav:
+  - Home: index.md
+  - getting-started.md
+  - concepts.md
+  - dashboard.md
+  - Comparison: comparison.md
+  - Set up:
+      - sizing.md
+      - how-to/small-host.md
+      - how-to/cluster.md
+      - how-to/high-availability.md
+      - how-to/tls.md
+      - how-to/database.md
+      - how-to/own-servers.md
+      - namespace.md
+      - repository/deploy/README.md
+  - Move from MinIO:
+      - how-to/coming-from-minio.md
+      - how-to/import.md
+      - minio-server.md
+      - minio-admin.md
+  - Build applications:
+      - clients.md
+      - rest-api.md
+      - object-operations.md
+      - events.md
+      - select.md
+      - graphql.md
+      - swift.md
+      - websites.md
+      - cdn.md
+      - A Django example: repository/examples/django_media/README.md
+      - A Node.js example: repository/examples/node/README.md
+  - Manage data:
+      - lifecycle.md
+      - tiers.md
+      - intelligent-tiering.md
+      - replication.md
+      - inventory.md
+      - limits.md
+  - Secure:
+      - security.md
+      - access-control.md
+      - iam.md
+      - encryption.md
+      - object-lock.md
+      - access-logs.md
+      - Report a vulnerability: repository/SECURITY.md
+  - Operate:
+      - monitoring.md
+      - how-to/drives.md
+      - how-to/default-policy.md
+      - how-to/maintenance.md
+      - how-to/keys.md
+      - how-to/backups.md
+      - how-to/recovery.md
+      - how-to/failover.md
+      - troubleshooting.md
+  - Reference:
+      - commands.md
+      - configuration.md
+      - s3-compatibility.md
+      - performance.md
+      - repository/CHANGELOG.md
+  - Develop:
+      - repository/CONTRIBUTING.md
+      - repository/ARCHITECTURE.md
+      - adr/README.md
+      - testing.md
+      - change-feed.md
+      - Formats:
+          - Overview: formats/README.md
+          - formats/shard-file.md
+          - formats/pack-segment.md
+          - formats/journal.md
+          - formats/encryption.md
+          - formats/keys.md
+          - formats/backup.md
+          - formats/remote-tier.md
+          - formats/swift.md
+          - formats/node-protocol.md
+          - formats/cluster.md
+          - formats/replication.md
+          - formats/namespace.md
