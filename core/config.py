@@ -112,7 +112,7 @@ class Namespace:
 
 @dataclass(frozen=True, kw_only=True)
 class Console:
-    """The console port: the REST API and the Django admin."""
+    """The console port: the dashboard, the REST and GraphQL APIs and the Django admin."""
     host: str = setting("127.0.0.1", "Address the console listens on.")
     port: int = setting("9001", "Port the console listens on.", kind=text.port)
     threads: int = setting("4", "Threads that run requests; each uses a database connection. Transferring an object body needs none.", kind=text.positive)

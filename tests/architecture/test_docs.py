@@ -8,7 +8,7 @@ from tests.support.repository import PACKAGES, REPOSITORY
 
 PAGES = sorted(
     page
-    for pattern in ("*.md", "docs/**/*.md", "deploy/**/*.md")
+    for pattern in ("*.md", "docs/**/*.md", "deploy/**/*.md", "examples/*/*.md")
     for page in REPOSITORY.glob(pattern)
 )
 ROOTS = "|".join((*PACKAGES, "benchmarks", "deploy", "docs", "requirements", "tests"))

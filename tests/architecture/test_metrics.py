@@ -85,7 +85,7 @@ def test_every_metric_named_by_documents_and_examples_exists() -> None:
         path
         for folder in ("docs", "deploy")
         for path in sorted((REPOSITORY / folder).rglob("*"))
-        if path.is_file() and path.suffix != ".png"
+        if path.is_file() and path.suffix not in (".png", ".pyc")
     ]
 
     unknown = [

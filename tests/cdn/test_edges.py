@@ -1,7 +1,6 @@
 """The files in deploy/cdn, run by the real Varnish and nginx."""
 
 import gzip
-import re
 import shlex
 import threading
 import time
@@ -18,6 +17,7 @@ from objstore_cdn.credentials import sign
 from objstore_cdn.models import Cdn, Purge
 from tests.cdn import programs
 from tests.cdn.support import DOMAIN, SECRET, fetch, publish, run_purges, set_policy, statement
+from tests.manual.examples import examples
 from tests.support.commands import run
 from tests.support.local_store import wait_for
 from tests.support.work import perform
@@ -383,8 +383,7 @@ def test_conditions_apply_to_each_visitor(edge):
 
 
 def test_the_example_in_the_manual(program, api, s3, bucket):
-    page = (programs.DEPLOY.parents[1] / "docs" / "cdn.md").read_text()
-    example = re.search(r"```\n(objstore cdn add .*?)```", page, re.DOTALL)[1]
+    [example] = [one.code for one in examples("cdn.md")]
     for usual, ours in {
         "\\\n": "",
         "varnish": program.kind,

@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import secrets
 import shutil
 import signal
@@ -15,11 +14,11 @@ from pathlib import Path
 import pytest
 
 from objstore_site.local import programs
+from tests.manual.examples import examples
 from tests.support.local_store import SMALL, wait_for
 from tests.support.repository import REPOSITORY
 
-PAGE = (REPOSITORY / "docs" / "how-to" / "own-servers.md").read_text()
-FILL_IN, START, CREATE, INIT, ARCHIVE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+FILL_IN, START, CREATE, INIT, ARCHIVE = (one.code for one in examples("how-to/own-servers.md"))
 ADDRESSES = {f"HOST{number}": f"10.78.0.{number}" for number in (1, 2, 3)}
 NOBODY = 65534
 OBJSTORE = (

@@ -25,6 +25,7 @@ from objstore_events import records
 from objstore_inventory import columns
 from objstore_inventory import scan as inventory_scan
 from objstore_inventory.configuration import Report
+from tests.manual.examples import examples
 from tests.rest.boto import read, refused, upload_parts
 from tests.rest.graphql import data, of_bucket
 from tests.rest.leveled import BODY, Leveled
@@ -33,7 +34,6 @@ from tests.rest.replicating import link, run
 from tests.rest.tiered import CONTENT, collect, finish, run_pass
 from tests.support.commands import run_json
 from tests.support.raw_asgi import plain
-from tests.support.repository import REPOSITORY
 from tests.support.work import Claim, perform
 from workers.handlers.tiers.access_scan import access_scan
 from workers.handlers.tiers.reencode import reencode
@@ -490,7 +490,7 @@ def test_the_dashboard_previews_saves_and_restores(it, api, operator):
 
 
 def test_the_example_in_the_manual_works(it, s3, tmp_path):
-    example = (REPOSITORY / "docs/intelligent-tiering.md").read_text().split("```")[1]
+    [example] = [one.code for one in examples("intelligent-tiering.md")]
     example = example.replace("/mnt/vault", str(tmp_path / "vault")).replace("photos", it.bucket)
     it.add("raw/2019.tar", "small.jpg")
     *_, preview, _ = (run_json(*shlex.split(line)[1:]) for line in example.strip().splitlines())

@@ -7,7 +7,7 @@ from xdist.scheduler import LoadFileScheduling
 # The tests of each of these packages share one live store, so they run together on one worker.
 SHARING_A_STORE = ("tests/s3", "tests/browser", "tests/clients", "tests/cells", "tests/minio")
 # The longest go first, so that the last minutes of a run keep every worker busy.
-FIRST = (*SHARING_A_STORE, "tests/model", "tests/cluster")
+FIRST = (*SHARING_A_STORE, "tests/model", "tests/manual", "tests/cluster")
 
 
 def rank(nodeid):

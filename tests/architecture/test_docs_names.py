@@ -1,0 +1,71 @@
+"""The commands, flags, variables and make targets that the documentation names exist."""
+
+import re
+
+import pytest
+
+from core.config import settings
+from objstore_site.command_line import tree
+from tests.support.repository import REPOSITORY
+
+PAGES = sorted(
+    page
+    for pattern in ("*.md", "docs/**/*.md", "deploy/*.md", "examples/*/*.md")
+    for page in REPOSITORY.glob(pattern)
+    if page.name not in ("commands.md", "configuration.md")  # These are generated.
+)
+# Process titles, constants of a format, and a command of Django's.
+NOT_COMMANDS = re.compile(r"gateway$|node --number|[a-z ]+ 1$|changepassword")
+
+
+def found(pattern):
+    """Each match at the start of a code span, or of a line of a shell example, with its page."""
+    for page in PAGES:
+        text = page.read_text().replace("\\\n", "")
+        blocks = "".join(re.findall(r"```(?:sh|console)\n(.*?)```", text, re.S))
+        spans = re.findall(r"`([^`]+)`", re.sub(r"```.*?```", "", text, flags=re.S))
+        for line in (*blocks.splitlines(), *spans):
+            if match := re.match(rf"[ $]*{pattern}", line):
+                yield page.name, match[1]
+
+
+@pytest.fixture(scope="module")
+def commands():
+    return tree.commands()
+
+
+def test_commands_and_their_flags_exist(commands):
+    common = tree.settings_flags()
+
+    def exists(line):
+        words, choices, arguments = line.split(), commands, list(common)
+        while choices and words and re.fullmatch(r"[a-z][\w-]*", words[0]):
+            if not (command := choices.get(words.pop(0))):
+                return False
+            choices, arguments = command.subcommands, arguments + command.arguments
+        # After a placeholder such as ROLE, the flags of any subcommand may follow.
+        arguments += [one for command in choices.values() for one in command.arguments]
+        flags = {"--help", "--version", *(flag for one in arguments for flag in one.flags)}
+        return set(re.findall(r"--[\w-]+", line)) <= flags
+
+    lines = [one for one in found(r"objstore ([^#|]+)") if not NOT_COMMANDS.match(one[1])]
+
+    assert lines
+    assert [(page, line) for page, line in lines if not exists(line)] == []
+
+
+def test_variables_exist():
+    known = {"OBJSTORE_CONFIG", *(setting.env for setting in settings())}
+    named = {
+        name for page in PAGES for name in re.findall(r"OBJSTORE_\w*[A-Z0-9]\b", page.read_text())
+    }
+
+    assert named - known == set()
+
+
+def test_make_targets_exist():
+    targets = set(re.findall(r"^([\w-]+):", (REPOSITORY / "Makefile").read_text(), re.M))
+    named = {target for _, words in found(r"make ([a-z -]+)") for target in words.split()}
+
+    assert named
+    assert named - targets == set()
