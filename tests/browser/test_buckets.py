@@ -125,6 +125,7 @@ def test_an_object_is_previewed_restored_undeleted_and_shared(page, rest, bucket
     with page.expect_response(lambda response: response.request.method == "POST") as verified:
         press(page, "Verify now")
     assert verified.value.ok
+    sees(page, "share physical disks")
     press(page, "Create link")
     link = page.get_by_label("Share link").input_value()
     assert_accessible(page)

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 
 from django.http import HttpRequest, HttpResponse
 
+from dashboard.attention import shared_disk_warning
 from dashboard.pages.buckets.base import BucketPage
 from dashboard.router import page
 
@@ -32,6 +33,7 @@ class ShardsView(BucketPage):
         checks = [shard["verified_at"] for shard in shards]
         context = {
             "report": report,
+            "shares_disks": bool(shared_disk_warning()),
             "drives": [
                 {"zone": zone, "id": drive, "node": node, "shards": sorted(counts.items())}
                 for (zone, drive, node), counts in sorted(drives.items())
