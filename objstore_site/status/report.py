@@ -53,6 +53,7 @@ class Report:
     drives: dict[str, int] | None = None
     capacity: dict[str, int] | None = None
     survives: dict[str, int] | None = None
+    database_standbys: int | None = None
     service: str | None = None
     backups: str | None = None
     problems: list[Problem] = field(default_factory=list)
@@ -93,8 +94,14 @@ class Report:
         if self.survives:
             count = self.survives["disks"]
             facts["Redundancy"] = (
-                f"Data survives the loss of {counted(count, 'physical disk')}."
+                f"Object data survives the loss of {counted(count, 'physical disk')}."
                 if count
                 else "The loss of one physical disk can lose data."
+            )
+        if self.database_standbys is not None:
+            facts["Database"] = (
+                f"It has {counted(self.database_standbys, 'synchronous standby server')}."
+                if self.database_standbys
+                else "It has no synchronous standby, so it depends on its own disk."
             )
         return facts | {"Service": self.service, "Backups": self.backups}

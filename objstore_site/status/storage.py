@@ -30,6 +30,7 @@ def add_storage(
     report.nodes = {"up": len(nodes) - len(silent), "total": len(nodes)}
     report.drives = {"up": len(drives) - len(down), "total": len(drives)}
     report.capacity = cluster["capacity"]
+    report.database_standbys = cluster["metadata"]["synchronous_standbys"]
     if len(down) == len(drives):
         report.problems.append(Problem(State.UNAVAILABLE, "No drive is in service.", _SEE_DRIVES))
     if silent:
@@ -55,7 +56,9 @@ def _shares_disks(cluster: dict[str, Any]) -> bool:
 def _survives(cluster: dict[str, Any]) -> dict[str, int]:
     """The lower of what new data and stored data survive."""
     new = cluster["policies"][0]
-    stored = (cluster["stored"]["tolerance"]["drives"], cluster["segments"]["spare_drives"])
+    # Not the overall tolerance: that includes the journal, which is reported on its own.
+    stored = [level["drives"] for level in cluster["stored"]["levels"]]
+    stored.append(cluster["segments"]["spare_drives"])
     drives = max(0, min([new["drives"], *(one for one in stored if one is not None)]))
     # Stored data is only measured in drives. Each that it lacks is taken to cost a whole disk.
     return {"drives": drives, "disks": max(0, new["disks"] - (new["drives"] - drives))}

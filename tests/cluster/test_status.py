@@ -6,6 +6,8 @@ import shutil
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.local_store import running_store, wait_for
 from tests.support.repository import REPOSITORY
 
@@ -35,6 +37,7 @@ def test_an_unreachable_database_is_not_taken_for_a_stopped_store(tmp_path):
     assert (found["state"], found["exit"]) == ("unavailable", 4)
 
 
+@pytest.mark.cluster
 def test_status_reports_a_shared_disk_a_lost_drive_and_a_kill():
     with running_store() as store:
         running = once(store.home, lambda found: found["exit"] == 0)

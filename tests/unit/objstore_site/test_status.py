@@ -13,12 +13,16 @@ def cluster():
     """Three healthy nodes, each with one drive on its own disk."""
     return {
         "policies": [{"drives": 2, "disks": 2}],
-        "metadata": {"writes_blocked": False, "reason": "No standby confirms."},
+        "metadata": {
+            "synchronous_standbys": 1,
+            "writes_blocked": False,
+            "reason": "No standby confirms.",
+        },
         "feed": {"journal_lag_s": 0.0},
         "full": False,
         "capacity": {"disks": 3, "size_bytes": 3 << 40, "free_bytes": 1 << 40},
         "segments": {"degraded": 0, "unreadable": 0, "spare_drives": 2},
-        "stored": {"tolerance": {"drives": 2}, "journal": {"drives": 2}},
+        "stored": {"levels": [{"drives": 2}], "journal": {"drives": 2}},
         "scrub": {"inconsistent": 0},
         "observed": {"fresh": True},
         "groups": [],
@@ -40,6 +44,8 @@ def report_of(cluster, serving=SERVING):
         ("capacity", {"disks": 1}, "warning", 0, "share 1 physical disk"),
         ("segments", {"spare_drives": 0}, "warning", 0, "one physical disk can lose data"),
         ("segments", {"degraded": 2, "spare_drives": 1}, "degraded", 3, "of 1 physical disk."),
+        ("metadata", {"synchronous_standbys": 0}, "healthy", 0, "depends on its own disk"),
+        ("stored", {"journal": {"drives": None}}, "warning", 0, "loss of 2 physical disks"),
         ("observed", {"fresh": False}, "degraded", 3, "dispatcher"),
         ("feed", {"journal_lag_s": 900}, "degraded", 3, "900 s behind"),
         ("stored", {"journal": {"drives": -1}}, "degraded", 3, "cannot be rebuilt"),
