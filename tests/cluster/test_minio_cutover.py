@@ -136,6 +136,8 @@ def allowed(url):
             with suppress(ClientError):
                 attempt(s3)
                 found.add((name, action))
+            # MinIO can close the connection of a denied request without announcing it.
+            s3.close()
     for method, path in (("GET", "public/k"), ("PUT", "public/k"), ("GET", "data/k")):
         if requests.request(method, f"{url}/{path}").ok:
             found.add(("anonymous", f"{method} {path}"))
