@@ -2,8 +2,9 @@
 
 from django.contrib import admin
 
-from activity.models import CapacitySample, DailyTraffic, FailedRequest, TrafficSample
+from activity.models import CapacitySample, DailyTraffic, FailedRequest, RequestWatch, TrafficSample
 from objstore_django.admin_base import ReadOnlyAdmin
+from tenants.models import KeyUse
 
 
 @admin.register(FailedRequest)
@@ -28,3 +29,15 @@ class CapacitySampleAdmin(ReadOnlyAdmin):
 class DailyTrafficAdmin(ReadOnlyAdmin):
     list_display = ("day", "tenant_id", "bucket", "requests", "bytes_in", "bytes_out")
     search_fields = ("=tenant_id", "bucket")
+
+
+@admin.register(RequestWatch)
+class RequestWatchAdmin(ReadOnlyAdmin):
+    list_display = ("id", "tenant_id", "term", "seen", "expires_at")
+    search_fields = ("term",)
+
+
+@admin.register(KeyUse)
+class KeyUseAdmin(ReadOnlyAdmin):
+    list_display = ("key_id", "at")
+    search_fields = ("key__id",)

@@ -40,6 +40,7 @@ class FailedRequest(models.Model):
     principal = models.TextField()
     address = models.TextField()
     request_id = models.TextField()
+    explanation = models.TextField(db_default="{}", help_text="JSON: what decided the failure.")
 
     class Meta:
         db_table = "failed_request"
@@ -47,6 +48,23 @@ class FailedRequest(models.Model):
 
     def __str__(self) -> str:
         return self.request_id
+
+
+class RequestWatch(models.Model):
+    """A live view's filter, and the latest requests that matched it."""
+
+    tenant_id = models.UUIDField(null=True, help_text="Empty for all tenants.")
+    term = models.TextField()
+    expires_at = models.DateTimeField()
+    seen = models.BigIntegerField(default=0, help_text="Matching requests, including dropped ones.")
+    requests = models.JSONField(default=list, help_text="Oldest first.")
+
+    class Meta:
+        db_table = "request_watch"
+        verbose_name_plural = "request watches"
+
+    def __str__(self) -> str:
+        return self.term or "All requests"
 
 
 class CapacitySample(models.Model):

@@ -6,16 +6,18 @@ An idle process writes nothing. A batch that cannot be written is dropped.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
+from typing import Any
 from uuid import UUID
 
 import orjson
 
+from activity.live import Execute, LiveRequests, storable
 from buckets.values import BucketView
 from core import clock
 
@@ -30,16 +32,12 @@ KEPT_STEPS = 120
 KEPT_FAILURES = 500
 FAILURES_PER_BATCH = 50
 FLUSH_EVERY_S = 5.0
-_MAX_TEXT_LENGTH = 300
 _LAST_FLUSH_S = 2.0
-
-# Runs a statement that has one parameter.
-Execute = Callable[[str, str], Awaitable[object]]
 
 
 @dataclass(slots=True, kw_only=True)
 class Failure:
-    """Holds no query string, header or body, because those can carry credentials."""
+    """Only `explanation` holds a query string or headers, without the credentials in them."""
 
     tenant_id: UUID | None
     bucket: str | None = None
@@ -53,6 +51,8 @@ class Failure:
     request_id: str
     at: datetime = field(default_factory=clock.now)
     count: int = 1
+    # See `activity.explanations`.
+    explanation: dict[str, Any] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -80,6 +80,8 @@ class Recorder:
         self._daily: dict[tuple[UUID, str], list[int]] = defaultdict(lambda: [0, 0, 0])
         self._failures: dict[tuple[object, ...], Failure] = {}
         self._failures_by_tenant: Counter[UUID | None] = Counter()
+        self._credentials: set[str] = set()
+        self.live = LiveRequests()
 
     def count(
         self,
@@ -89,8 +91,11 @@ class Recorder:
         bytes_in: int,
         bytes_out: int,
         bucket: BucketView | None = None,
+        credential: str | None = None,
     ) -> None:
         """`tenant_id` is the caller's. A refused request adds nothing to a bucket's usage."""
+        if credential is not None:
+            self._credentials.add(credential)
         if bucket is not None and status not in (401, 403):
             self._count_daily((bucket.tenant_id, bucket.name), bytes_in, bytes_out)
         elif tenant_id is not None:
@@ -113,7 +118,14 @@ class Recorder:
     def add_failure(self, failure: Failure) -> None:
         """Describe a request that was also counted. Similar ones share an entry."""
         tenant_id = failure.tenant_id
-        kind = (tenant_id, failure.principal, failure.bucket, failure.operation, failure.code)
+        kind = (
+            tenant_id,
+            failure.principal,
+            failure.bucket,
+            failure.operation,
+            failure.code,
+            failure.explanation.get("reason"),
+        )
         if kind in self._failures:
             self._failures[kind].count += 1
         elif self._failures_by_tenant[tenant_id] < FAILURES_PER_BATCH:
@@ -122,6 +134,9 @@ class Recorder:
 
     async def run(self, execute: Execute) -> None:
         """Flush periodically until cancelled."""
+        await asyncio.gather(self._keep_flushing(execute), self.live.run(execute))
+
+    async def _keep_flushing(self, execute: Execute) -> None:
         while True:
             await asyncio.sleep(FLUSH_EVERY_S)
             try:
@@ -145,6 +160,7 @@ class Recorder:
         self._failures_by_tenant.clear()
         daily = [[*owner, *sums] for owner, sums in self._daily.items()]
         self._daily.clear()
+        credentials, self._credentials = self._credentials, set()
         total = traffic.pop(None, _Traffic())
         for counted in traffic.values():
             total.add(counted)
@@ -155,15 +171,12 @@ class Recorder:
             "kept_failures": KEPT_FAILURES,
             "traffic": [{"tenant_id": tenant, **asdict(one)} for tenant, one in traffic.items()],
             "daily": daily,
+            "credentials": list(credentials),
             "failures": [
-                {name: _storable(value) for name, value in asdict(failure).items()}
+                {name: storable(value) for name, value in asdict(failure).items()}
+                # As text, because a policy may hold what `jsonb` refuses, such as a NUL.
+                | {"explanation": json.dumps(failure.explanation)}
                 for failure in failures.values()
             ],
         }
         await execute("SELECT record_activity(%s::text::jsonb)", orjson.dumps(batch).decode())
-
-
-def _storable(value: object) -> object:
-    if not isinstance(value, str):
-        return value
-    return value[:_MAX_TEXT_LENGTH].replace("\0", "?").encode(errors="replace").decode()

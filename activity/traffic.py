@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
+from activity import watches
 from activity.models import FailedRequest, TrafficSample
 from activity.recorder import KEPT_STEPS, LATENCY_BOUNDS_S, STEPS_S
 from core import clock
@@ -55,6 +56,7 @@ def latency_s(points: Sequence[Point], quantile: float) -> float | None:
 def expire() -> None:
     """Recording trims only the tenants that are active; this covers idle and deleted ones."""
     now = clock.now()
+    watches.expire()
     FailedRequest.objects.filter(at__lt=now - FAILURE_RETENTION).delete()
     for step_s in STEPS_S:
         oldest = now - timedelta(seconds=step_s * KEPT_STEPS)

@@ -22,6 +22,8 @@ class StoreError(Exception):
     status: ClassVar[int] = 500
     says: ClassVar[str] = "We encountered an internal error. Please try again."
     seen_as: ClassVar[str | None] = None
+    # What refused access (`Decision.describe`). It is for admins, and never part of a response.
+    denial: dict[str, object] | None = None
 
     def __init_subclass__(
         cls,

@@ -13,7 +13,9 @@ from rest_framework.exceptions import APIException
 
 from core import clock
 from core.config import config
+from dashboard.form_fields import BucketsField
 from dashboard.pages.account import password_field
+from dashboard.policy_builder import editor
 from dashboard.views import errors_into
 from rest.in_process import Api
 from rest.parsers import BoundedJsonParser
@@ -111,8 +113,12 @@ class _ChosenKeyForm(ApiForm):
         help_text="Optional. Generated if empty.",
         widget=forms.TextInput({"autocomplete": "off"}),
     )
-    secret_key = password_field(
-        "Secret key", required=False, help_text="Optional. At least 8 characters."
+    # A refused form keeps it, or the next try would get a generated secret.
+    secret_key = forms.CharField(
+        required=False,
+        strip=False,
+        help_text="Optional. At least 8 characters.",
+        widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
     )
 
 
@@ -156,7 +162,9 @@ class PolicyHolderForm(ApiForm):
     attached_policies = forms.MultipleChoiceField(
         widget=forms.CheckboxSelectMultiple, required=False
     )
-    inline_policies = JsonField(required=False, help_text='Documents by name: {"NAME": {...}}')
+    inline_policies = JsonField(
+        required=False, help_text='Documents by name: {"NAME": {...}}', widget=editor("inline")
+    )
 
     def __init__(self, api: Api, path: str, **options: Any) -> None:
         super().__init__(api, path, **options)
@@ -172,7 +180,9 @@ class PolicyHolderForm(ApiForm):
 class UserForm(PolicyHolderForm):
     title = "Save user"
     field_order = ("policy",)
-    policy = JsonField(help_text="The base policy. It can allow only S3 actions.")
+    policy = JsonField(
+        help_text="The base policy. It can allow only S3 actions.", widget=editor("user")
+    )
     suspended = forms.BooleanField(required=False, help_text="Refuse all of its credentials.")
 
 
@@ -183,7 +193,35 @@ class _NewCredentialForm(ApiForm):
 
 class NewKeyForm(_NewCredentialForm, _ChosenKeyForm):
     title = "Create access key"
-    field_order = ("user", "expires")
+    field_order = ("name", "user", "expires")
+    name = forms.CharField(required=False, help_text="Optional. What the key is for.")
+
+
+class KeyNameForm(ApiForm):
+    title, method = "Rename key", "PATCH"
+    name = forms.CharField(required=False)
+
+    def body(self) -> dict[str, Any]:
+        return dict(self.cleaned_data)
+
+
+class NewAppKeyForm(ApiForm):
+    title = "Create key"
+    name = forms.CharField(help_text="The app that will use it, such as photo-site.")
+    buckets = BucketsField()
+    prefix: Any = forms.CharField(
+        required=False, help_text="Optional. Limits the key to one folder, such as uploads/."
+    )
+    access = forms.ChoiceField(
+        initial="read",
+        widget=forms.RadioSelect({"class": "one-per-line"}),
+        choices=[
+            ("read", "Read: list and download"),
+            ("read-write", "Read and write: also upload and delete"),
+            ("write", "Write only: upload and overwrite"),
+        ],
+    )
+    expires = forms.ChoiceField(choices=_LIFETIMES, required=False)
 
 
 class RotationForm(ApiForm):
@@ -200,12 +238,7 @@ class NewTokenForm(_NewCredentialForm):
     name = forms.CharField()
     role = forms.ChoiceField(initial=Role.TENANT_USER)
     scopes = forms.MultipleChoiceField(choices=_GRANTS, widget=forms.CheckboxSelectMultiple)
-    buckets = forms.CharField(
-        required=False, help_text="Names, separated by commas. Empty for all."
-    )
-
-    def clean_buckets(self) -> list[str]:
-        return str(self.cleaned_data["buckets"]).replace(",", " ").split()
+    buckets = BucketsField(required=False, help_text="Without any, it can use all buckets.")
 
 
 class _AccountForm(ApiForm):

@@ -133,7 +133,8 @@ def shared_disk_warning() -> str:
         if judged.disks < judged.drives:
             outcome = "Losing one disk can lose data"
             if judged.disks:
-                outcome = f"Data under {default.name} survives losing only {counted(judged.disks, 'disk')}"
+                spare = counted(judged.disks, "disk")
+                outcome = f"Data under {default.name} survives losing only {spare}"
             return f"The {drives} share {disks} disks. {outcome}."
     return ""
 

@@ -12,6 +12,8 @@ from django.utils.safestring import SafeString
 from core.settings import values
 from tenants.limits import size_text
 
+MAX_LISTED_BUCKETS = 1000
+
 _GROUPED_DIGITS = re.compile(r"[1-9][0-9]{0,2}(,[0-9]{3})+")
 _MAX_SIZE_BYTES = 1 << 60
 
@@ -52,6 +54,32 @@ class SuggestingInput(forms.TextInput):
         options = format_html_join("", '<option value="{}"></option>', zip(self.suggestions))
         field = super().render(name, value, {**attrs, "list": list_id}, renderer)
         return format_html('{}<datalist id="{}">{}</datalist>', field, list_id, options)
+
+
+class _NamesInput(forms.TextInput):
+    """Also reads what check boxes have posted, since the list can change between two requests."""
+
+    def value_from_datadict(self, data: Any, files: Any, name: str) -> str:
+        return ", ".join(data.getlist(name))
+
+
+class BucketsField(forms.Field):
+    """Bucket names. They are typed with commas between them, unless `offer` provides a list."""
+
+    widget = _NamesInput
+
+    def offer(self, names: list[str]) -> None:
+        """Show check boxes, if the user could list all buckets."""
+        if 0 < len(names) < MAX_LISTED_BUCKETS:
+            self.widget = forms.CheckboxSelectMultiple(
+                {"class": "picker"}, [(one, one) for one in names]
+            )
+        else:
+            self.help_text = f"{self.help_text} Separate the names with commas.".strip()
+
+    def to_python(self, value: Any) -> list[str]:
+        text = " ".join(value) if isinstance(value, list) else value or ""
+        return text.replace(",", " ").split()
 
 
 def require_typed(form: forms.BaseForm, field: str, expected: str) -> bool:

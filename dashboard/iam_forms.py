@@ -7,6 +7,8 @@ from typing import Any
 from django import forms
 
 from dashboard.access_forms import ApiForm, JsonField, PolicyHolderForm
+from dashboard.form_fields import refuse_unused
+from dashboard.policy_builder import editor
 from tenants.models import Tenant
 from tenants.policy.parser import VERSIONS
 
@@ -55,6 +57,7 @@ class NewRoleForm(_NewForm):
             Principal={"AWS": "arn:aws:iam::TENANT:user/NAME"}, Action="sts:AssumeRole"
         ),
         help_text="Who may assume the role. Replace TENANT and NAME with those of a user.",
+        widget=editor("trust"),
     )
 
 
@@ -63,7 +66,9 @@ class RoleForm(PolicyHolderForm):
     field_order = ("description", "max_session_s", "trust_policy")
     description = forms.CharField(required=False)
     max_session_s = forms.IntegerField(label="Longest session, in seconds")
-    trust_policy = JsonField(help_text="Who may assume the role. Present sessions continue.")
+    trust_policy = JsonField(
+        help_text="Who may assume the role. Present sessions continue.", widget=editor("trust")
+    )
 
     def body(self) -> dict[str, Any]:
         return {"description": "", **super().body()}
@@ -73,19 +78,28 @@ class NewPolicyForm(_NewForm):
     title = "Create policy"
     name = forms.CharField()
     description = forms.CharField(required=False, help_text="Optional.")
-    document = JsonField(initial=_example(Action="s3:GetObject", Resource="arn:aws:s3:::BUCKET/*"))
+    document = JsonField(widget=editor("identity", rows=20), help_text="An IAM policy in JSON.")
 
 
 class PolicyForm(ApiForm):
     title, method = "Save policy", "PATCH"
     description = forms.CharField(required=False)
-    document = JsonField(help_text="A changed document becomes a new default version.")
+    document = JsonField(
+        help_text="A changed document becomes a new default version.",
+        widget=editor("identity", rows=20),
+    )
     default_version = forms.ChoiceField(help_text="Choose another to go back to it.")
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         field: Any = self.fields["default_version"]
         field.choices = [(version, version) for version in self.initial["versions"]]
+
+    def clean(self) -> None:
+        if self.cleaned_data.get("document") != self.initial["document"]:
+            refuse_unused(
+                self, "Either edit the document or go back to a version.", "default_version"
+            )
 
     def body(self) -> dict[str, Any]:
         return {"description": "", **super().body()}

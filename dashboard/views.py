@@ -24,6 +24,7 @@ from django_htmx.http import HttpResponseClientRedirect
 from rest_framework.exceptions import APIException
 
 from core.errors import AccessDenied, AccountProblem, StoreError
+from dashboard.form_fields import MAX_LISTED_BUCKETS
 from dashboard.local_time import UtcApi, zone_of
 from objects.access.requester import Requester
 from objects.services.reports.capabilities import Capabilities, capabilities
@@ -131,9 +132,11 @@ class PageView(View):
 
     @cached_property
     def bucket_names(self) -> list[str]:
-        """The first 1,000 buckets, for a list to pick from. It is empty if listing is denied."""
+        """The first buckets, for a list to pick from. It is empty if listing is denied."""
         try:
-            return [row["name"] for row in self.api.get("buckets", limit=1000)["results"]]
+            return [
+                row["name"] for row in self.api.get("buckets", limit=MAX_LISTED_BUCKETS)["results"]
+            ]
         except (AccessDenied, AccountProblem):
             return []
 

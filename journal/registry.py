@@ -135,6 +135,8 @@ EXEMPT = {
     "event_subscription": "Copied again from the buckets' rules.",
     "django_session": "Users log in again.",
     "failed_request": "History only.",
+    "access_key_use": "History only.",
+    "request_watch": "Lasts only while somebody watches requests.",
     "feed_cursor": "Positions mean nothing in a rebuilt database; consumers resync.",
     "iam_session": "Clients request new temporary credentials.",
     "import_item": "Running the import again finds what is missing.",

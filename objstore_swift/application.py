@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
+from typing import Any
 
 from core.config import Config
 from core.db.pools import MISC
@@ -63,8 +64,8 @@ class Application:
         if self._log is not None:
             self._log.write()
 
-    async def _save_activity(self, statement: str, batch: str) -> None:
-        await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
+    async def _save_activity(self, statement: str, batch: str) -> Sequence[Any]:
+        return await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
 
     async def _keep_writing_metrics(self) -> None:
         while True:

@@ -12,6 +12,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
+from activity.explanations import explain
 from activity.recorder import Failure, Recorder
 from core import clock
 from core.config import Config
@@ -171,12 +172,19 @@ class Gateway:
         metrics.swift_duration.observe(duration_s, (operation,))
         metrics.swift_bytes.add(("in",), by=request.bytes_in)
         metrics.swift_bytes.add(("out",), by=request.bytes_out)
-        tenant_id = request.caller.tenant_id if request.caller else None
+        tenant_id = credential = user = None
+        if (caller := request.caller) is not None:
+            tenant_id, credential, user = caller.tenant_id, caller.key_id, caller.user_name
         # A bulk request to an account looks up buckets without naming one.
         named = request.who.bucket if request.bucket else None
         self.activity.count(
-            tenant_id, status, duration_s, request.bytes_in, request.bytes_out, named
+            tenant_id, status, duration_s, request.bytes_in, request.bytes_out, named, credential
         )
+        self.activity.live.recent.append((
+            request.started, tenant_id, named, credential, user, f"Swift {operation}", request.path,
+            None, status, duration_s, request.bytes_in + request.bytes_out, request.peer,
+            request.request_id,
+        ))  # fmt: skip
         if error is not None and status >= 400:
             failure = Failure(
                 tenant_id=tenant_id,
@@ -189,6 +197,7 @@ class Gateway:
                 principal=request.who.credential or "anonymous",
                 address=request.peer,
                 request_id=request.request_id,
+                explanation=explain(error, caller),
             )
             self.activity.add_failure(failure)
         if self._log is not None:

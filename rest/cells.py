@@ -18,7 +18,9 @@ from rest.router import ROUTES
 from rest.views import ApiView
 
 # The first step of the paths whose changes the directory makes, and the exceptions.
-_IDENTITIES = frozenset({"tenants", "users", "access-keys", "tokens", "console-accounts", "iam"})
+_IDENTITIES = frozenset(
+    {"tenants", "users", "access-keys", "app-keys", "tokens", "console-accounts", "iam"}
+)
 _LOCAL_TO_A_CELL = frozenset({"tenants/<str:tenant>/drive-group"})
 # These name their bucket in the body.
 _BY_BODY = frozenset({"presign", "uploads", "concurrent-upload/initiate", "explain", "batch"})

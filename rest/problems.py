@@ -64,6 +64,7 @@ def response_for(error: Exception) -> HttpResponse:
         response = problem(shown.status, shown.code, detail)
     for name, value in known.headers:
         response[name] = value
+    setattr(response, "denial", known.denial)  # noqa: B010
     return response
 
 

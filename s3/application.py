@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import gc
 import logging
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
+from typing import Any
 
 from core.config import Config
 from core.db.pools import MISC
@@ -75,9 +76,9 @@ class Application:
         gc.freeze()
         gc.set_threshold(50_000, 20, 50)
 
-    async def _save_activity(self, statement: str, batch: str) -> None:
+    async def _save_activity(self, statement: str, batch: str) -> Sequence[Any]:
         assert self._store is not None
-        await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
+        return await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
 
     async def wait_until_broken(self) -> None:
         """Return when this worker should be replaced, after it has reported not ready."""

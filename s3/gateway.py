@@ -365,9 +365,17 @@ class Gateway:
             # The declared length is unknown only if the request failed before its handler.
             size = call.body.length or 0
             self.write_health.record(error, is_large=size >= self._large_from)
-        tenant_id = None if call.caller is None else call.caller.tenant_id
+        tenant_id = credential = user = None
+        if (caller := call.caller) is not None:
+            tenant_id, credential, user = caller.tenant_id, caller.key_id, caller.user_name
         bucket = call.found.bucket if hasattr(call, "found") else None
-        self.activity.count(tenant_id, status, duration_s, call.bytes_in, call.bytes_out, bucket)
+        self.activity.count(
+            tenant_id, status, duration_s, call.bytes_in, call.bytes_out, bucket, credential
+        )
+        self.activity.live.recent.append((
+            call.started, tenant_id, bucket, credential, user, operation, call.bucket, call.key,
+            status, duration_s, call.bytes_in + call.bytes_out, call.peer, call.request_id,
+        ))  # fmt: skip
         if error is not None and status >= 400:
             self.activity.add_failure(describe_failure(call, status, error))
         if self._log is not None:

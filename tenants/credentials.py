@@ -18,7 +18,7 @@ from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from tenants import audit
 from tenants.iam.models import IamSession, ServiceAccount
 from tenants.keyring import keyring
-from tenants.models import AccessKey, AccountUser, Audit
+from tenants.models import AccessKey, AccountUser, Audit, KeyUse
 from tenants.values import Issued, KeyView
 
 # Base 32 as AWS writes it: nothing that looks like something else.
@@ -28,6 +28,7 @@ _ID = re.compile(r"[A-Za-z0-9._+=@-]{3,128}")
 # The ids of temporary credentials, and the names that logs give to requests without a key.
 _RESERVED_ID = re.compile(r"ASIA[A-Z2-7]{16}|anonymous|system")
 ROTATE = "key.rotate"
+MAX_NAME_LENGTH = 64
 _MIN_SECRET, _MAX_SECRET = 8, 128
 
 
@@ -37,6 +38,7 @@ def add_key(
     key_id: str | None = None,
     secret: str | None = None,
     expires_at: datetime | None = None,
+    name: str = "",
 ) -> Issued:
     """Give `user` a new key, inside the caller's transaction. A missing id or secret is generated.
 
@@ -50,15 +52,19 @@ def add_key(
         )
     if _RESERVED_ID.fullmatch(key_id):
         raise ValidationError(f"The access key id {key_id} is reserved. Choose another.")
+    _check_name(name)
     sealed = _sealed(secret, key_id)
     try:
         with transaction.atomic():
-            AccessKey.objects.create(id=key_id, user=user, secret=sealed, expires_at=expires_at)
+            AccessKey.objects.create(
+                id=key_id, user=user, secret=sealed, expires_at=expires_at, name=name
+            )
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already an access key {key_id}.") from None
     # A session issued while an earlier key of this id was being deleted must not come back.
     IamSession.objects.filter(source_key_id=key_id).delete()
-    # An earlier release leaves this row behind when it deletes a key.
+    # An earlier release leaves these rows behind when it deletes a key.
+    KeyUse.objects.filter(key_id=key_id).delete()
     ServiceAccount.objects.filter(key_id=key_id).delete()
     return Issued(
         access_key=key_id,
@@ -76,10 +82,11 @@ def issue_key(
     expires_at: datetime | None = None,
     key_id: str | None = None,
     secret: str | None = None,
+    name: str = "",
 ) -> Issued:
     """Give `user` one more key. `key_id` and `secret` are as for `add_key`."""
     with transaction.atomic():
-        issued = add_key(user, key_id=key_id, secret=secret, expires_at=expires_at)
+        issued = add_key(user, key_id=key_id, secret=secret, expires_at=expires_at, name=name)
         audit.record(
             actor, "key.create", issued.access_key, tenant_id=user.tenant_id, user=str(user)
         )
@@ -134,7 +141,7 @@ def present(user: AccountUser, key_id: str) -> Issued | None:
 
 
 def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) -> Issued:
-    """Issue a successor with the same expiry, rate limit and service account policy.
+    """Issue a successor with the same name, expiry, rate limit and service account policy.
 
     The old key is disabled, at once or when `keep_s` seconds have passed.
     """
@@ -142,7 +149,7 @@ def rotate(key_id: str, actor: str = "", *, now: datetime, keep_s: float = 0) ->
         old = find_key(key_id)
         if old.expires_at is not None and old.expires_at <= now:
             raise ValidationError(f"The key {key_id} has expired. Create a new key instead.")
-        issued = add_key(old.user, expires_at=old.expires_at)
+        issued = add_key(old.user, expires_at=old.expires_at, name=old.name)
         if old.rate_limit is not None:
             AccessKey.objects.filter(pk=issued.access_key).update(rate_limit=old.rate_limit)
         if account := ServiceAccount.objects.filter(key=old).first():
@@ -177,6 +184,17 @@ def enable(key_id: str, actor: str = "", *, enabled: bool = True) -> KeyView:
     return KeyView.of(key)
 
 
+@transaction.atomic
+def rename(key_id: str, name: str, actor: str = "") -> None:
+    """Set the name by which people know a key. Names need not be unique."""
+    _check_name(name)
+    key = find_key(key_id)
+    key.name = name
+    key.save(update_fields=["name"])
+    ServiceAccount.objects.filter(key=key).update(name=name)
+    audit.record(actor, "key.rename", key_id, tenant_id=key.user.tenant_id, name=name)
+
+
 def disable(key_id: str, actor: str = "") -> KeyView:
     """Refuse a key from the next request on."""
     return enable(key_id, actor, enabled=False)
@@ -200,12 +218,19 @@ def find_key(key_id: str) -> AccessKey:
 
 def list_keys(user: AccountUser | None = None, *, tenant: str | None = None) -> list[KeyView]:
     """All keys, those of a user, or those of a tenant's users."""
-    found = AccessKey.objects.select_related("user__tenant").order_by("created", "id")
+    found = AccessKey.objects.select_related("user__tenant", "service_account", "use")
+    found = found.order_by("created", "id")
     if user is not None:
         found = found.filter(user=user)
     if tenant is not None:
         found = found.filter(user__tenant__name=tenant)
     return [KeyView.of(key) for key in found]
+
+
+def _check_name(name: str) -> None:
+    if len(name) > MAX_NAME_LENGTH or not name.isprintable():
+        message = f"A key's name is at most {MAX_NAME_LENGTH} printable characters."
+        raise ValidationError(message, field="name")
 
 
 def _sealed(secret: str, key_id: str) -> bytes:

@@ -6,6 +6,8 @@ Promise: any change of a configuration row raises its `revision` and leaves a `c
 makes it: triggers do both (sql/tenants.sql).
 """
 
+from datetime import datetime
+
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
@@ -97,6 +99,7 @@ class AccessKey(models.Model):
 
     id = models.TextField(primary_key=True, help_text="The access key id.")
     user = models.ForeignKey(AccountUser, on_delete=models.CASCADE, related_name="keys")
+    name = models.TextField(blank=True, default="", db_default="", help_text="What it is for.")
     secret = models.BinaryField(editable=False)
     enabled = models.BooleanField(default=True)
     rate_limit = models.IntegerField(null=True, blank=True, help_text="Requests per second.")
@@ -116,6 +119,36 @@ class AccessKey(models.Model):
 
     def __str__(self) -> str:
         return self.id
+
+    @property
+    def display_name(self) -> str:
+        """The name that `mc` has given it as a service account, or else its own."""
+        account = getattr(self, "service_account", None)
+        return (account and account.name) or self.name
+
+    @property
+    def last_used(self) -> datetime | None:
+        """None if no use is recorded in this database."""
+        use = getattr(self, "use", None)
+        return use.at if use else None
+
+
+class KeyUse(models.Model):
+    """When a key last authenticated a request, to the minute.
+
+    It is apart from the key, because an update of that row is journaled and invalidates caches.
+    """
+
+    key = models.OneToOneField(
+        AccessKey, models.CASCADE, primary_key=True, related_name="use", db_constraint=False
+    )
+    at = models.DateTimeField()
+
+    class Meta:
+        db_table = "access_key_use"
+
+    def __str__(self) -> str:
+        return self.key_id
 
 
 class Role(models.TextChoices):

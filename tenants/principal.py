@@ -139,6 +139,17 @@ class Caller:
         # Never the secret: a Caller may end up in a traceback.
         return f"Caller({self.key_id}, {self.account_id}/{self.user_name})"
 
+    def describe(self) -> dict[str, object]:
+        """Who it is, as JSON values."""
+        kind = "role" if self.is_role else "user"
+        return {
+            "kind": kind,
+            "id": str(self.user_id),
+            "name": self.user_name,
+            "is_root": self.has_root_user,
+            "tenant_id": str(self.tenant_id),
+        }
+
     @property
     def limits(self) -> list[Policy]:
         """The policies of the key and of the session. Each must allow what the caller does."""

@@ -60,6 +60,8 @@ class KeyView:
     enabled: bool
     expires_at: datetime | None
     created: datetime
+    name: str
+    last_used: datetime | None
 
     @classmethod
     def of(cls, key: AccessKey) -> KeyView:
@@ -70,6 +72,8 @@ class KeyView:
             enabled=key.enabled,
             expires_at=key.expires_at,
             created=key.created,
+            name=key.display_name,
+            last_used=key.last_used,
         )
 
 

@@ -38,14 +38,23 @@ BEGIN
         bytes_in = d.bytes_in + excluded.bytes_in,
         bytes_out = d.bytes_out + excluded.bytes_out;
 
+    -- Temporary credentials count for the key that they came from, because they end with it.
+    INSERT INTO access_key_use AS u (key_id, at)
+    SELECT id, now() FROM access_key WHERE id = ANY (ARRAY(
+        SELECT coalesce((SELECT source_key_id FROM iam_session
+                          WHERE starts_with(used, 'session:') AND id = substr(used, 9)), used)
+          FROM jsonb_array_elements_text(batch -> 'credentials') used))
+    ON CONFLICT (key_id) DO UPDATE SET at = excluded.at WHERE u.at < now() - interval '1 minute';
+
     -- A request that was not authenticated concerns the owner of its bucket.
     WITH written AS (
         INSERT INTO failed_request
-            (tenant_id, at, count, operation, resource, status, code, reason, principal, address, request_id)
+            (tenant_id, at, count, operation, resource, status, code, reason, principal, address, request_id,
+             explanation)
         SELECT coalesce(f.tenant_id, (SELECT tenant_id FROM bucket WHERE name = given ->> 'bucket'),
                         '00000000-0000-0000-0000-000000000000'),
                f.at, f.count, f.operation, f.resource, f.status, f.code, f.reason, f.principal, f.address,
-               f.request_id
+               f.request_id, coalesce(f.explanation, '{}')
           FROM jsonb_array_elements(batch -> 'failures') given,
                jsonb_populate_record(NULL::failed_request, given) f
         RETURNING tenant_id)
@@ -54,5 +63,18 @@ BEGIN
         SELECT surplus.id FROM unnest(tenants) tenant, LATERAL (
             SELECT id FROM failed_request WHERE tenant_id = tenant
              ORDER BY id DESC OFFSET (batch ->> 'kept_failures')::integer) surplus));
+END
+$$;
+
+-- append_to_watch: add one process's latest requests (activity/live.py) to a live view, and keep the last ones.
+CREATE OR REPLACE FUNCTION append_to_watch(batch jsonb) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    SET LOCAL synchronous_commit = off;
+    SET LOCAL lock_timeout = '1s';
+    UPDATE request_watch
+       SET seen = seen + (batch ->> 'seen')::bigint,
+           requests = jsonb_path_query_array(requests || (batch -> 'requests'), '$[last + 1 - $keep to last]', batch)
+     WHERE id = (batch ->> 'id')::bigint;
 END
 $$;

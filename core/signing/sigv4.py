@@ -159,10 +159,12 @@ def verify(
         if hmac.compare_digest(key.sign(text), claim.signature):
             return key
         if len(spellings) == 1:
+            as_sent = text, canonical
             if raw_query.count(b"events=") > 1:
                 # MinIO's clients sign the values of this list in the order that they send them.
                 spellings.append((raw_path, raw_query, False))
             spellings += [(*other, True) for other in _other_spellings(raw_path, raw_query)]
+    text, canonical = as_sent
     raise SignatureDoesNotMatch(
         AWSAccessKeyId=claim.access_key,
         string_to_sign=text.decode("utf-8", "replace"),

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Any
 
+from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
 from core import clock
 from core.errors import InvalidArgument
 from dashboard import access_forms as forms
 from dashboard import iam_forms as iam
+from dashboard.form_fields import BucketsField
+from dashboard.pages.policy_tools import findings, tools_context
 from dashboard.router import page
 from dashboard.tabs import Tab, tab_rows
 from dashboard.views import PageView
+from objstore_namespace import membership
 from tenants.models import Role
 
 PAGE_SIZE = 50
@@ -99,6 +104,7 @@ class _ListView(AccessView):
             kind.label,
             kind=kind,
             create=kind.new_form and kind.new_form.title,
+            has_cells=membership.current is not None,
             now=clock.now().isoformat(),
             **found,
         )
@@ -123,17 +129,36 @@ class _FormView(AccessView):
     def get(self, request: HttpRequest, item: str | None = None) -> HttpResponse:
         kind = self.collection
         form = self._edit_form(item) if item else self._new_form()
+        if isinstance(buckets := form.fields.get("buckets"), BucketsField):
+            # An operator's form covers the users of all tenants, which no one list would fit.
+            buckets.offer([] if self.identity.tenants().count() > 1 else self.bucket_names)
         secrets = form.save()
+        editors = {
+            name: policy_kind
+            for name, field in form.fields.items()
+            if (policy_kind := field.widget.attrs.get("data-policy"))
+        }
         if secrets == {}:
+            for name, policy_kind in editors.items():
+                for finding in islice(findings(self, policy_kind, form.data.get(name, "")), 5):
+                    messages.warning(request, finding["message"])
             return self.done("Saved." if item else "Created.", kind.url)
         subject = form.initial.get("name") or form.initial.get("username") or item
-        return self.show("form", kind.label, kind=kind, form=form, secrets=secrets, subject=subject)
+        context = {"kind": kind, "form": form, "secrets": secrets, "subject": subject}
+        if set(editors.values()) - {"trust"}:
+            if item and self.identity.is_operator:
+                # The tools act in the edited entity's tenant.
+                self.chosen_tenant = form.initial["tenant"]
+                self.api = replace(self.api, tenant=self.chosen_tenant)
+            context |= tools_context(self) | {"explained_user": kind.name == "users" and subject}
+        return self.show("form", kind.label, **context)
 
     post = get
 
     def _new_form(self) -> forms.ApiForm:
         user = self.identity.acting_user(self.chosen_tenant)
-        initial = {"tenant": user.tenant_id, "user": user.pk}
+        # The root user's credentials can do anything, so they are never the default.
+        initial = {"tenant": user.tenant_id, "user": None if user.is_root else user.pk}
         assert self.collection.new_form is not None
         return self.collection.new_form(self.api, self.collection.resource, initial=initial)
 

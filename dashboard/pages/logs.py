@@ -79,9 +79,12 @@ class FailuresView(AccessView):
                 | Q(code__icontains=term)
                 | Q(principal=term)
                 | Q(request_id=term)
+                | Q(explanation__contains=f'"name": {json.dumps(term)}')
                 | Q(status__startswith=term)
             )
         results, cursor = _page(rows, self.cursor, PAGE_SIZE)
+        for row in results:
+            row.recorded = json.loads(row.explanation)
         return self.show("failures", "Failed requests", results=results, next_cursor=cursor)
 
 

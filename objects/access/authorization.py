@@ -260,6 +260,12 @@ def enforce(found: Found, request: AccessRequest) -> None:
     else:
         error = AccessDenied()
     error.add_note(decision.reason)  # for logs: a response must not reveal a policy
+    error.denial = decision.describe(
+        request.action,
+        request.resource,
+        caller=caller and caller.describe(),
+        bucket=bucket and {"name": bucket.name, "tenant_id": str(bucket.tenant_id)},
+    )
     raise error
 
 

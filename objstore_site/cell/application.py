@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from importlib import import_module
@@ -212,8 +212,8 @@ class Application:
                 reported = str(error)
             await asyncio.sleep(every_s)
 
-    async def _save_activity(self, statement: str, batch: str) -> None:
-        await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
+    async def _save_activity(self, statement: str, batch: str) -> Sequence[Any]:
+        return await self._store.lanes.fetch(MISC, statement, (batch,), writes=True)
 
     async def _keep_writing_metrics(self) -> None:
         while True:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
+from collections.abc import Sequence
+from time import monotonic
+from typing import Any
 from uuid import UUID
 
 from django.db import connection
@@ -42,6 +45,11 @@ class RestHistory:
         status = response.status_code
         sent = 0 if scope["method"] == "HEAD" else exchange.bytes_out
         self._recorder.count(tenant_id, status, duration_s, exchange.bytes_in, sent, bucket)
+        self._recorder.live.recent.append((
+            monotonic() - duration_s, tenant_id, None, context.principal, None, context.operation,
+            scope["path"], None, status, duration_s, exchange.bytes_in + sent,
+            context.source_address, context.request_id,
+        ))  # fmt: skip
         is_problem = status >= 400 and response.get("Content-Type") == problems.MEDIA_TYPE
         if not is_problem or not isinstance(response, HttpResponse):
             return
@@ -58,16 +66,17 @@ class RestHistory:
             principal=context.principal,
             address=context.source_address,
             request_id=context.request_id,
+            explanation=getattr(response, "denial", None) or {},
         )
         self._recorder.add_failure(failure)
 
 
-async def _execute_aside(statement: str, batch: str) -> None:
-    await asyncio.to_thread(_execute, statement, batch)
+async def _execute_aside(statement: str, batch: str) -> Sequence[Any]:
+    return await asyncio.to_thread(_execute, statement, batch)
 
 
-def _execute(statement: str, batch: str) -> None:
+def _execute(statement: str, batch: str) -> Sequence[Any]:
     try:
-        statements.rows(statement, batch)
+        return statements.rows(statement, batch)
     finally:
         connection.close()

@@ -1,4 +1,4 @@
-"""Which statement or grant allows or denies an action."""
+"""Which statement or grant allows or denies an action, and what is doubtful in a policy."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from objects.services.reports import simulation
 from rest.owners import NewOwned
 from rest.router import route
 from rest.serializers import Shape, Text
-from rest.views import DataView
+from rest.views import ApiView, DataView
+from tenants.administration import drafts
 from tenants.models import Role
 
 
@@ -26,6 +27,20 @@ class ExplainSerializer(NewOwned):
         default=dict,
         help_text="Values of condition keys, such as `aws:SourceIp`. Default: this request's.",
     )
+    bucket_policy = serializers.DictField(
+        required=False, help_text="Use this instead of the saved one; `{}` for none."
+    )
+    user_policy = serializers.DictField(
+        required=False, help_text="Use this instead of the user's base policy."
+    )
+    inline_policies = serializers.DictField(
+        child=serializers.DictField(),
+        required=False,
+        help_text="Use these, by name, instead of the user's inline policies.",
+    )
+    new_user = serializers.BooleanField(
+        default=False, help_text="Decide for a user who has only the policies given here."
+    )
 
 
 class DecisionSerializer(Shape):
@@ -34,6 +49,27 @@ class DecisionSerializer(Shape):
     source = serializers.CharField()  # type: ignore[assignment]
     statement = serializers.DictField(allow_null=True)
     position = serializers.IntegerField(allow_null=True, help_text="Of the statement, from 0.")
+    holder = serializers.CharField(allow_null=True, help_text="Such as `group staff`.")
+    policy = serializers.CharField(
+        allow_null=True, help_text="An inline policy's name, or a managed one's ARN."
+    )
+
+
+class PolicyDraftSerializer(Shape):
+    kind = serializers.ChoiceField(
+        drafts.KINDS, help_text="`user` is a base policy, and `identity` an inline or managed one."
+    )
+    document = serializers.DictField()
+    bucket = serializers.CharField(required=False, max_length=63, help_text="Whose policy it is.")
+
+
+class PolicyWarningSerializer(Shape):
+    position = serializers.IntegerField(help_text="Of the statement, from 0.")
+    message = serializers.CharField()
+
+
+class PolicyWarningsSerializer(Shape):
+    warnings = PolicyWarningSerializer(many=True)
 
 
 @route("explain")
@@ -52,3 +88,15 @@ class ExplainView(DataView):
         tenant, name = given.pop("tenant", self.chosen_tenant), given.pop("user", None)
         user = None if given.pop("anonymous") else self.identity.find_user(tenant, name)
         return Response(simulation.explain(self.identity, self.client(), user, **given)._asdict())
+
+
+@route("policy-check")
+class PolicyCheckView(ApiView):
+    role = Role.TENANT_USER
+    reading_methods = ("POST", "OPTIONS")
+
+    @extend_schema(request=PolicyDraftSerializer, responses=PolicyWarningsSerializer)
+    def post(self, request: Request) -> Response:
+        """Check a policy without saving it. An invalid one gets the error that saving would."""
+        warnings = drafts.check(self.identity, **self.body(PolicyDraftSerializer))
+        return Response(PolicyWarningsSerializer({"warnings": warnings}).data)

@@ -1,13 +1,27 @@
 """Describes a failed S3 request for the dashboard."""
 
+from activity.explanations import explain
 from activity.recorder import Failure
 from core.errors import StoreError
 from s3.wire import Call
 
+# These are listed for the key that the request named, although it was not authenticated.
+_KEY_ERRORS = frozenset(
+    {
+        "SignatureDoesNotMatch",
+        "InvalidAccessKeyId",
+        "InvalidToken",
+        "ExpiredToken",
+        "AccountProblem",
+    }
+)
+
 
 def describe_failure(call: Call, status: int, error: StoreError) -> Failure:
-    """Tenants read this, so it says no more about the error than the response did."""
-    caller, shown = call.caller, error.public
+    """Tenants read this, so it says no more about an internal error than the response did."""
+    is_about_key = error.code in _KEY_ERRORS and hasattr(call, "found")
+    claimed = call.found.caller if is_about_key else None
+    caller, shown = call.caller or claimed, error.public
     return Failure(
         tenant_id=caller and caller.tenant_id,
         bucket=call.bucket,
@@ -19,4 +33,5 @@ def describe_failure(call: Call, status: int, error: StoreError) -> Failure:
         principal=caller.key_id if caller else "anonymous",
         address=call.peer,
         request_id=call.request_id,
+        explanation=explain(error, call.caller, claimed),
     )

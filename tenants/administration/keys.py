@@ -24,6 +24,7 @@ def create_key(
     expires_at: datetime | None = None,
     access_key: str | None = None,
     secret_key: str | None = None,
+    name: str = "",
 ) -> Issued:
     """A new key. Its id and its secret are generated unless they are given."""
     by.require(Role.TENANT_USER)
@@ -36,6 +37,7 @@ def create_key(
         expires_at=by.limit_expiry(expires_at),
         key_id=access_key,
         secret=secret_key,
+        name=name,
     )
 
 
@@ -55,6 +57,11 @@ def enable_key(by: Identity, key_id: str, enabled: bool) -> None:
     if enabled:
         by.require(Role.TENANT_ADMIN)
     credentials.enable(key_id, by.actor, enabled=enabled)
+
+
+def rename_key(by: Identity, key_id: str, name: str) -> None:
+    """Set the name by which people know a key."""
+    credentials.rename(_key(by, key_id, "UpdateAccessKey").id, name, by.actor)
 
 
 def delete_key(by: Identity, key_id: str) -> None:

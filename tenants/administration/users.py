@@ -17,7 +17,7 @@ from tenants import accounts, audit
 from tenants.administration import denials, iam, logins
 from tenants.iam import entities, principals
 from tenants.iam.actors import lock_tenant
-from tenants.models import AccountUser, Role
+from tenants.models import AccountUser, Role, Tenant
 from tenants.policy.parser import validate_user_policy
 from tenants.roles import Identity
 
@@ -31,11 +31,17 @@ def create(by: Identity, tenant: str | None, name: str, policy: Any) -> AccountU
     _check_policy(policy)
     user = AccountUser(tenant=owner, name=name, policy=policy)
     denials.require(by, user, "CreateUser", *(["PutUserPolicy"] if policy["Statement"] else []))
+    return add(owner, name, policy, by.actor)
+
+
+@transaction.atomic
+def add(tenant: Tenant, name: str, policy: Any, actor: str) -> AccountUser:
+    """Save a new user whose name and policy the caller has validated and authorized."""
     try:
-        user.save(force_insert=True)
+        user = AccountUser.objects.create(tenant=tenant, name=name, policy=policy)
     except IntegrityError:
         raise EntityAlreadyExists(f"There is already a user {name!r}.", field="name") from None
-    audit.record(by.actor, "user.create", _subject(user), tenant_id=user.tenant_id, policy=policy)
+    audit.record(actor, "user.create", _subject(user), tenant_id=user.tenant_id, policy=policy)
     return user
 
 

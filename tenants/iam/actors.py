@@ -88,7 +88,9 @@ class Actor:
         for action in row.actions(facts):
             decision = self.decide(action, resource, keys)
             if not decision.allowed if needs_allow else decision.is_explicit_deny:
-                raise AccessDenied(f"{caller.arn} is not authorized to perform {action}.")
+                error = AccessDenied(f"{caller.arn} is not authorized to perform {action}.")
+                error.denial = decision.describe(action, resource, caller=caller.describe())
+                raise error
 
     def may_be_denied(self, operations: Iterable[str]) -> bool:
         """Whether a Deny names one of the operations, for whatever resource and condition."""

@@ -25,7 +25,7 @@ def with_iam(fields: dict[str, Any], details_json: str, keys: Keyring) -> dict[s
         statement
         for holder, inline, managed in details["holders"]
         for name, text in [*sorted(inline.items()), *_documents(managed)]
-        for statement in _statements(text, f"policy {name} of {holder}")
+        for statement in held_statements(text, holder, name)
     ]
     fields = fields | {"path": details["path"], "tags": details["tags"]}
     session = details.get("session")
@@ -72,16 +72,24 @@ def _session(row: dict[str, Any]) -> Session:
 def _documents(managed: list[list[Any]]) -> Iterator[tuple[str, str]]:
     for arn, text in managed:
         if arn in BUILT_IN:
-            yield BUILT_IN[arn].name, BUILT_IN[arn].document
+            yield arn, BUILT_IN[arn].document
         elif text is not None:
-            yield arn.rpartition("/")[2], text
+            yield arn, text
+
+
+def held_statements(text: str, holder: str, policy: str) -> tuple[Statement, ...]:
+    """The statements of an inline policy with this name, or of a managed one with this ARN."""
+    return _statements(text, f"policy {policy.rpartition('/')[2]} of {holder}", holder, policy)
 
 
 @lru_cache(maxsize=256)
-def _statements(text: str, label: str) -> tuple[Statement, ...]:
+def _statements(
+    text: str, label: str, holder: str | None = None, policy: str | None = None
+) -> tuple[Statement, ...]:
     """Compiled statements whose decisions name the policy."""
     named = []
     for statement in compile_policy(json.loads(text)).statements:
         reason = statement.decision.reason.replace("the user policy", f"the {label}")
-        named.append(replace(statement, decision=statement.decision._replace(reason=reason)))
+        decision = statement.decision._replace(reason=reason, holder=holder, policy=policy)
+        named.append(replace(statement, decision=decision))
     return tuple(named)

@@ -135,6 +135,17 @@ def find_unknown(text: str, previous: str | None) -> str | None:
     return next((name for name in sorted(added - {EVERYONE}) if not _exists(name)), None)
 
 
+def names_somebody(name: str) -> bool:
+    """Whether a principal exists. Unlike a policy's save, this also looks up a tenant's name."""
+    arn = _ARN.fullmatch(name)
+    if not _exists(name):
+        return False
+    return (
+        not arn
+        or Tenant.objects.filter(Q(account_id=arn["account"]) | Q(name=arn["account"])).exists()
+    )
+
+
 def _exists(name: str) -> bool:
     arn = _ARN.fullmatch(name)
     account = arn["account"] if arn else name.removesuffix(":root")

@@ -23,6 +23,13 @@ class Decision(NamedTuple):
     # The deciding statement as it was written, and its position from 0.
     statement: Mapping[str, Any] | None = None
     position: int | None = None
+    # For a statement of IAM: who has the policy, such as `group staff`, and its name or ARN.
+    holder: str | None = None
+    policy: str | None = None
+
+    def describe(self, action: str, resource: str, **facts: object) -> dict[str, object]:
+        """The decision with what was asked, as JSON values."""
+        return {**self._asdict(), "action": action, "resource": resource, **facts}
 
     @property
     def is_explicit_deny(self) -> bool:

@@ -109,6 +109,13 @@ class Site:
             self._activity.flush(lambda sql, batch: self.store.lanes.fetch(MISC, sql, (batch,)))
         )
 
+    def publish_live_requests(self):
+        bridge.run(
+            self._activity.live.publish(
+                lambda sql, text: self.store.lanes.fetch(MISC, sql, (text,))
+            )
+        )
+
     def new_tenant(self, role="tenant_admin"):
         name = accounts.create_tenant(f"tenant-{random_hex(12)}").tenant.name
         return Api(self, accounts.find_user(name), role=role)

@@ -12,7 +12,8 @@
       const selection = getSelection();
       const isSelected = !selection.isCollapsed && live.contains(selection.anchorNode);
       const isInUse = isSelected || live.querySelector(":focus-visible, :active");
-      if (document.hidden || isInUse || performance.now() < heldUntil) event.preventDefault();
+      const isPaused = document.getElementById("pause-live")?.checked;
+      if (document.hidden || isPaused || isInUse || performance.now() < heldUntil) event.preventDefault();
     });
   }
 }

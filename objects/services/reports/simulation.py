@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
+from buckets.configuration.access import BucketPolicy
+from buckets.values import BucketView
 from core.errors import AccessDenied, InvalidArgument
 from objects import blocking
 from objects.access import authorization
@@ -13,7 +16,7 @@ from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.values.client import Client
-from tenants.administration import denials
+from tenants.administration import denials, drafts
 from tenants.callers import caller_for
 from tenants.models import AccountUser, Role
 from tenants.policy.statements import Decision
@@ -34,8 +37,15 @@ def explain(
     key: str | None = None,
     version_id: str | None = None,
     conditions: Mapping[str, str | None],
+    bucket_policy: drafts.Document | None = None,
+    user_policy: drafts.Document | None = None,
+    inline_policies: Mapping[str, drafts.Document] | None = None,
+    new_user: bool = False,
 ) -> Decision:
     """The decision for `user`, or for an anonymous request. `conditions` sets condition keys.
+
+    The given policies stand in for the saved ones. With `new_user`, it decides for a user of the
+    same tenant who has no others.
 
     It reveals policies, ACLs and tags, so it needs an admin of the bucket's tenant.
     """
@@ -56,13 +66,31 @@ def explain(
     found = blocking.call(authorization.look_up, SYSTEM.key_id, bucket, key, version_id)
     if found.bucket and not by.tenants().filter(pk=found.bucket.tenant_id).exists():
         raise AccessDenied("The bucket belongs to another tenant.")
-    caller = None if user is None else caller_for(user)
-    simulated = Found(found.question, caller, found.bucket, found.version, {})
+    caller, view = None, found.bucket
+    if user is not None:
+        caller = drafts.new_user(user.tenant) if new_user else caller_for(user)
+    if new_user or user_policy is not None or inline_policies is not None:
+        if caller is None:
+            raise InvalidArgument("An anonymous request has no user.", field="anonymous")
+        caller = drafts.with_policies(caller, user_policy, inline_policies)
+    if view is not None and bucket_policy is not None:
+        view = _with_policy(view, bucket_policy)
+    simulated = Found(found.question, caller, view, found.version, {})
     parameters = Parameters(version_id=version_id)
     who = Requester(None, client)
     request = authorization.request_for(simulated, who, operation_of(known), key, parameters)
     request.action, request.overrides = known, overrides
     return evaluate(request)
+
+
+def _with_policy(bucket: BucketView, document: drafts.Document) -> BucketView:
+    documents = {kind: text for kind, text in bucket.documents.items() if kind != BucketPolicy.KIND}
+    if document:
+        policy = BucketPolicy.loads(drafts.to_text(document), bucket.name)
+        if policy.text != bucket.documents.get(BucketPolicy.KIND):
+            bucket.configuration.check(policy)
+        documents[BucketPolicy.KIND] = policy.text
+    return replace(bucket, documents=documents)
 
 
 def operation_of(action: str) -> Operation:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from django.core.management.base import CommandError
+from django.db import transaction
 
 from core import clock
 from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
@@ -23,22 +24,24 @@ class Command(NounCommand):
         create.add_argument(
             "--expires-s", type=number(1, TEN_YEARS_S), help="Lifetime of the key in seconds."
         )
+        create.add_argument("--name", default="", help="What the key is for.")
         key_options.add_options(create)
         listed = self.verb("list", self.list, "List keys, without secrets.")
-        listed.add_argument("--tenant")
+        listed.add_argument("--tenant", help="Only keys of this tenant.")
         listed.add_argument("--user", help="Only keys of this user of the tenant.")
         rotate = self.verb(
             "rotate", self.rotate, "Create a replacement key and disable the old one."
         )
-        rotate.add_argument("key", metavar="KEY")
+        rotate.add_argument("key", metavar="KEY", help="The access key id.")
         rotate.add_argument(
             "--keep-s",
             type=number(0, TEN_YEARS_S),
             default=0.0,
             help="Seconds for which the old key stays valid.",
         )
-        setting = self.verb("set", self.set, "Set a key's rate limit.")
-        setting.add_argument("key", metavar="KEY")
+        setting = self.verb("set", self.set, "Set a key's name or rate limit.")
+        setting.add_argument("key", metavar="KEY", help="The access key id.")
+        setting.add_argument("--name", help="What the key is for.")
         limit_options.add_options(setting, "rate_limit")
         for verb, does, says in (
             ("show", self.show, "Show a key and its rate limit."),
@@ -46,7 +49,9 @@ class Command(NounCommand):
             ("enable", self.enable, "Enable a disabled key."),
             ("delete", self.delete, "Delete a key."),
         ):
-            self.verb(verb, does, says).add_argument("key", metavar="KEY")
+            self.verb(verb, does, says).add_argument(
+                "key", metavar="KEY", help="The access key id."
+            )
 
     def create(self, options: Options) -> Answer:
         user = accounts.find_user(options["tenant"], options["user"])
@@ -54,7 +59,14 @@ class Command(NounCommand):
         expires_at = None if lifetime_s is None else clock.now() + timedelta(seconds=lifetime_s)
         key_id, secret = key_options.chosen(options)
         return _told(
-            credentials.issue_key(user, ACTOR, expires_at=expires_at, key_id=key_id, secret=secret)
+            credentials.issue_key(
+                user,
+                ACTOR,
+                expires_at=expires_at,
+                key_id=key_id,
+                secret=secret,
+                name=options["name"],
+            )
         )
 
     def list(self, options: Options) -> Answer:
@@ -77,8 +89,11 @@ class Command(NounCommand):
         key = credentials.find_key(options["key"])
         return _shown(KeyView.of(key)) | limits.describe(key)
 
+    @transaction.atomic
     def set(self, options: Options) -> Answer:
-        changes = limit_options.changes(options, required=True)
+        changes = limit_options.changes(options, required=options["name"] is None)
+        if options["name"] is not None:
+            credentials.rename(options["key"], options["name"], ACTOR)
         limits.set_for_key(credentials.find_key(options["key"]), changes, ACTOR)
         return self.show(options)
 
@@ -111,4 +126,6 @@ def _shown(key: KeyView) -> dict[str, object]:
         "enabled": key.enabled,
         "expires_at": key.expires_at,
         "created": key.created,
+        "name": key.name,
+        "last_used": key.last_used,
     }

@@ -1,0 +1,62 @@
+"""A key for an app, with all that the app needs to connect; and the name of any key."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import cast
+
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from dashboard.access_forms import KeyNameForm, NewAppKeyForm, secrets_of
+from dashboard.form_fields import BucketsField
+from dashboard.pages.access import AccessView
+from dashboard.router import page
+from dashboard.views import errors_into
+from objects.services.client_settings import ClientSettings
+from rest.configuration import Json
+from tenants.models import Role
+
+
+@page("access/keys/app/", "app_key")
+class AppKeyView(AccessView):
+    role = Role.TENANT_USER
+
+    @cached_property
+    def chosen_tenant(self) -> str | None:
+        """A link from a bucket's page names its owner."""
+        named = self.request.GET.get("tenant") if self.identity.is_operator else None
+        return named or super().chosen_tenant
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        form = NewAppKeyForm(self.api, "app-keys", initial={"buckets": request.GET.get("bucket")})
+        cast(BucketsField, form.fields["buckets"]).offer(self.bucket_names)
+        if form.is_valid():
+            with errors_into(form):
+                return self._created(form.send(form.body()))
+        return self.show("app_key_form", "Access keys", form=form)
+
+    post = get
+
+    def _created(self, key: Json) -> HttpResponse:
+        names = ("endpoint", "region", "prefix", "access_key", "secret_key")
+        client = ClientSettings(bucket=key["buckets"][0], **{name: key[name] for name in names})
+        secrets = {"Endpoint": client.endpoint, **secrets_of(key)}
+        snippets = client.snippets(writes=key["access"] != "read")
+        return self.show(
+            "app_key", "Access keys", key=key, client=client, secrets=secrets, snippets=snippets
+        )
+
+
+@page("access/keys/<str:item>/name/", "keys_name")
+class KeyNameView(AccessView):
+    role = Role.TENANT_USER
+
+    def get(self, request: HttpRequest, item: str) -> HttpResponse:
+        path, back = f"access-keys/{item}", reverse("ui:keys")
+        form = KeyNameForm(self.api, path, initial=self.api.get(path))
+        if form.save() is not None:
+            return self.done("Renamed.", back)
+        return self.show("form", "Access keys", form=form, subject=item, kind={"url": back})
+
+    post = get
