@@ -66,7 +66,7 @@ class _NamesInput(forms.TextInput):
 class BucketsField(forms.Field):
     """Bucket names. They are typed with commas between them, unless `offer` provides a list."""
 
-    widget = _NamesInput
+    widget: Any = _NamesInput
 
     def offer(self, names: list[str]) -> None:
         """Show check boxes, if the user could list all buckets."""

@@ -104,9 +104,7 @@ def _check(
 def render_decision(view: PageView, bucket: str | None = None) -> HttpResponse:
     """Explain the posted request, with the editors' texts in place of the saved policies."""
     posted = view.request.POST
-    body: Json = {
-        name: posted[name] for name in ExplainForm.base_fields if posted.get(name)
-    }
+    body: Json = {name: posted[name] for name in ExplainForm.base_fields if posted.get(name)}
     body["tenant"] = posted.get("in_tenant") or view.tenant.name
     try:
         if bucket is not None:

@@ -23,7 +23,7 @@ def describe_failure(call: Call, status: int, error: StoreError) -> Failure:
     claimed = call.found.caller if is_about_key else None
     caller, shown = call.caller or claimed, error.public
     return Failure(
-        tenant_id=caller and caller.tenant_id,
+        tenant_id=caller.tenant_id if caller else None,
         bucket=call.bucket,
         operation=call.operation.name,
         resource=call.resource,

@@ -149,6 +149,9 @@ def test_nothing_is_read_or_changed_without_the_right(schema, values, api, other
             content = response.getvalue()
             if not caller.secret:
                 is_right = response.status_code == 401
+            elif resource == "policy_check" or (resource == "app_key_list" and is_member):
+                # Any user may call these for themselves, and the examples are invalid.
+                is_right = response.status_code in (400, 403)
             elif method == "GET" and (resource in OWN or (resource == "tenant" and is_member)):
                 is_right = response.status_code in (200, 403)
                 is_right &= not any(text.encode() in content for text in private)

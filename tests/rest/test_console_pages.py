@@ -220,7 +220,12 @@ def test_only_superusers_create_credentials_or_configure_buckets(bucket):
     [
         ("groups", IamGroup, {"name": "<g>"}, {"inline_policies": f'{{"p": {ALLOW}}}'}),
         ("roles", IamRole, {"name": "<r>"}, {"attached_policies": next(iter(BUILT_IN))}),
-        ("policies", ManagedPolicy, {"name": "<p>"}, {"document": ALLOW}),
+        (
+            "policies",
+            ManagedPolicy,
+            {"name": "<p>", "document": ALLOW.replace("s3:", "s3:Get")},
+            {"document": ALLOW},
+        ),
         ("providers", OidcProvider, {"url": "<u>", "client_ids": "a"}, {"client_ids": "b\r\nc"}),
     ],
 )
