@@ -25,3 +25,14 @@ def assert_accessible(page):
 
 def confirm(page):
     page.get_by_role("dialog").get_by_role("button", name="Confirm").click()
+
+
+def freeze_and_check(page):
+    """A live refresh must not replace the elements that axe is looking at."""
+    page.wait_for_load_state()
+    page.evaluate("addEventListener('htmx:beforeSwap', (event) => event.preventDefault())")
+    assert_accessible(page)
+
+
+def press(scope, name, role="button"):
+    scope.get_by_role(role, name=name, exact=True).click()

@@ -8,19 +8,8 @@ from botocore.exceptions import ClientError
 from django_otp.oath import totp
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, confirm
+from tests.browser.support import assert_accessible, confirm, freeze_and_check, press
 from tests.support.local_store import wait_for
-
-
-def freeze_and_check(page):
-    """A live refresh must not replace the elements that axe is looking at."""
-    page.wait_for_load_state()
-    page.evaluate("addEventListener('htmx:beforeSwap', (event) => event.preventDefault())")
-    assert_accessible(page)
-
-
-def press(scope, name, role="button"):
-    scope.get_by_role(role, name=name, exact=True).click()
 
 
 def test_logging_in_with_a_second_factor(anonymous_page, rest):
@@ -58,7 +47,8 @@ def test_logging_in_with_a_second_factor(anonymous_page, rest):
 def test_a_new_key_works_in_boto3_and_its_requests_show_up(page, store):
     page.goto("/ui/access/")
     freeze_and_check(page)
-    press(page, "Create access key", "link")
+    press(page, "Key for a user", "link")
+    page.get_by_label("User", exact=True).select_option(label="default/root")
     press(page, "Create access key")
     s3 = boto3.client(
         "s3",
@@ -80,6 +70,10 @@ def test_a_new_key_works_in_boto3_and_its_requests_show_up(page, store):
         page.goto(url)
         freeze_and_check(page)
     assert page.evaluate("Object.keys(Chart.instances).length") >= 4
+    expect(page.locator(".alert:not(.alert-success)")).to_contain_text("drives share one disk")
+    page.goto("/ui/buckets/new-key/traffic/")
+    assert page.evaluate("Object.keys(Chart.instances).length") == 2
+    assert_accessible(page)
 
 
 def test_draining_a_drive(page, store, rest):
