@@ -46,7 +46,9 @@ class SuggestingInput(forms.TextInput):
     """A text input with a list to pick from, for values that the user may be unable to list."""
 
     def __init__(self, suggestions: list[str]) -> None:
-        super().__init__({"autocomplete": "off"})
+        super().__init__(
+            {"autocomplete": "off", "placeholder": "Choose or type" if suggestions else ""}
+        )
         self.suggestions = suggestions
 
     def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:

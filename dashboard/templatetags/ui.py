@@ -42,6 +42,14 @@ def when(value: datetime | str | None) -> str:
     return format_html('<time datetime="{}">{}</time>', moment.isoformat(), shown)
 
 
+@register.filter
+def day(value: str) -> str:
+    """The local date of an ISO 8601 time, with the whole time as its tooltip."""
+    moment = timezone.localtime(datetime.fromisoformat(value))
+    exact, shown = f"{moment:%Y-%m-%d %H:%M:%S %Z}", f"{moment:%Y-%m-%d}"
+    return format_html('<time datetime="{}" title="{}">{}</time>', value, exact, shown)
+
+
 @register.simple_tag
 @lru_cache(maxsize=256)
 def icon(name: str) -> str:

@@ -1,7 +1,5 @@
 """A key for an app, and finding out why its requests fail."""
 
-import logging
-
 import pytest
 from botocore.exceptions import ClientError
 from playwright.sync_api import expect
@@ -21,7 +19,7 @@ def explain(page, term):
     expect(page.get_by_text("Why it failed")).to_be_visible()
 
 
-def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, caplog):
+def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monkeypatch):
     rest("PUT", "buckets/gallery")
     deny = {"Sid": "KeepAll", "Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject"}
     rest("PUT", "buckets/gallery/policy", json={"Statement": [deny | {"Resource": "*"}]})
@@ -46,7 +44,11 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, caplo
 
     with pytest.raises(ClientError, match="AccessDenied"):
         s3.delete_object(Bucket="gallery", Key="uploads/denied")
-    with caplog.at_level(logging.DEBUG, "botocore.auth"), pytest.raises(ClientError):
+    logged = []
+    monkeypatch.setattr(
+        "botocore.auth.logger.debug", lambda text, *values: logged.append(text % values)
+    )
+    with pytest.raises(ClientError, match="SignatureDoesNotMatch"):
         client_for(endpoint, key, "a-wrong-secret").get_object(Bucket="gallery", Key="missigned")
 
     explain(page, "uploads/denied")
@@ -57,9 +59,10 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, caplo
     assert "KeepAll" in editor.evaluate("e => e.value.slice(e.selectionStart, e.selectionEnd)")
 
     explain(page, "missigned")
+    debug_log = "\n".join(logged)
     pasted = {
-        "secret key is wrong": caplog.text,
-        "Header host differs": caplog.text.replace("host:", "host:proxy."),
+        "secret key is wrong": debug_log,
+        "Header host differs": debug_log.replace("host:", "host:proxy."),
     }
     for verdict, log in pasted.items():
         page.get_by_label("The client's canonical request").fill(log)

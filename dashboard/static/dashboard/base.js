@@ -64,10 +64,17 @@
     }
   });
 
+  // Saving one card loads the page again, which would discard what was typed into another.
+  document.addEventListener("input", ({ target }) => target.closest("[data-card]")?.setAttribute("data-edited", ""));
+  const unsavedQuestion = (form) => {
+    const other = [...document.querySelectorAll("[data-edited]")].find((card) => card !== form);
+    return other && form.method === "post" && `Your changes under "${other.ariaLabel}" are not saved, and will be lost. Continue?`;
+  };
+
   let confirmed = false;
   document.addEventListener("submit", (event) => {
     const { target: form, submitter } = event;
-    const question = submitter?.dataset.confirm ?? form.dataset.confirm;
+    const question = submitter?.dataset.confirm ?? form.dataset.confirm ?? unsavedQuestion(form);
     if (!question || confirmed) return;
     event.preventDefault();
     event.stopPropagation();

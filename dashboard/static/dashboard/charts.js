@@ -18,6 +18,7 @@
   const DAY = 1440 * MINUTE;
   const TIME_STEPS = [15 * MINUTE, 60 * MINUTE, DAY / 4, DAY, 7 * DAY, 21 * DAY];
   const stamp = (time) => new Date(time).toISOString().slice(0, 16).replace("T", " ");
+  const shortDate = (time) => new Date(time).toLocaleDateString("en", { month: "short", day: "numeric", timeZone: "UTC" });
 
   const draw = (element) => {
     const { type, unit, series, times: written } = JSON.parse(element.dataset.chart);
@@ -27,6 +28,7 @@
     const times = written.map((time) => Date.parse(time) + shift);
     const localTime = (time) => stamp(time - shift - new Date(time - shift).getTimezoneOffset() * MINUTE);
     const timeStep = TIME_STEPS.find((step) => (times.at(-1) - times[0]) / step <= 6);
+    const margin = isDaily ? DAY / 2 : 0;
     const peak = Math.max(4, ...Object.values(series).flat());
     const style = getComputedStyle(element);
     Chart.defaults.color = style.getPropertyValue("--bs-secondary-color");
@@ -52,14 +54,16 @@
         scales: {
           x: {
             type: "linear",
-            bounds: "data",
+            offset: false,
+            min: times[0] - margin,
+            max: times.at(-1) + margin,
             grid: { display: false },
             afterBuildTicks: (axis) => {
               axis.ticks = [];
               let value = Math.ceil(axis.min / timeStep) * timeStep;
               for (; value <= axis.max; value += timeStep) axis.ticks.push({ value });
             },
-            ticks: { maxRotation: 0, callback: (time) => stamp(time).split(" ")[timeStep < DAY ? 1 : 0] },
+            ticks: { maxRotation: 0, callback: (time) => (timeStep < DAY ? stamp(time).split(" ")[1] : shortDate(time)) },
           },
           y: {
             beginAtZero: true,
@@ -74,7 +78,7 @@
           },
         },
         plugins: {
-          legend: { display: datasets.length > 1, position: "bottom", labels: { boxWidth: 12, boxHeight: 1 } },
+          legend: { display: datasets.length > 1, position: "bottom", labels: { boxWidth: 12, boxHeight: isDaily ? 12 : 1 } },
           tooltip: {
             callbacks: {
               title: ([item]) => (isDaily ? written[item.dataIndex] : localTime(item.parsed.x)),
