@@ -3,17 +3,18 @@
 import asyncio
 import html
 import re
+from types import SimpleNamespace
 
 import pytest
 
-from core import clock
 from dashboard.pages.buckets import (
+    copying,
     selection,
 )
 from objects.models import Version
 from objects.services.batches import overwrites
 from tests.rest.logins import logged_in
-from tests.rest.objects import allow, contents, put
+from tests.rest.objects import allow, backdate, contents, put
 from workers.runtime.runner import run_job
 
 
@@ -71,6 +72,7 @@ def test_folders_are_merged_as_answered(api, ui, bucket, monkeypatch, batch_size
     monkeypatch.setattr(selection, "MAX_ITEMS", batch_size)
     for key in ("a/1", "a/2", "b/0", "b/2"):
         put(api, bucket, key)
+    backdate(bucket, 2001)
     asked = rename(ui, bucket, folder="a/", name="b")
     assert [row["key"] for row in asked.context["shown"]] == ["b/2"]
     run_jobs(rename(ui, bucket, answer, asked, folder="a/", name="b"))
@@ -82,12 +84,33 @@ def test_a_job_keeps_what_is_written_while_it_waits(api, ui, bucket, monkeypatch
     monkeypatch.setattr(selection, "MAX_ITEMS", 1)
     for key in ["a/1", "a/2"] + ["b/1"] * is_taken:
         put(api, bucket, key)
+    backdate(bucket, 2001)
     asked = is_taken and rename(ui, bucket, folder="a/", name="b")
     queued = rename(ui, bucket, "replace", asked, folder="a/", name="b")
     put(api, bucket, "b/2", "newer")
-    Version.objects.filter(bucket__name=bucket, key="b/2").update(last_modified=clock.now())
+    backdate(bucket, 2001)  # like a replica, which keeps the time of its source
     run_jobs(queued)
     assert contents(api, bucket) == {"b/1": "a/1", "a/2": "a/2", "b/2": "newer"}
+
+
+def test_a_write_in_the_second_of_the_confirmation_is_kept(api, ui, bucket, monkeypatch):
+    monkeypatch.setattr(selection, "MAX_ITEMS", 1)
+    for key in ("a/1", "a/2", "b/1"):
+        put(api, bucket, key)
+    backdate(bucket, 2001)
+    put(api, bucket, "b/2", "newer")
+    written = Version.objects.get(bucket__name=bucket, key="b/2").last_modified
+    now = written.replace(microsecond=500_000)
+    monkeypatch.setattr(copying, "clock", SimpleNamespace(now=lambda: now))
+    asked = rename(ui, bucket, folder="a/", name="b")
+    run_jobs(rename(ui, bucket, "replace", asked, folder="a/", name="b"))
+    assert contents(api, bucket) == {"b/1": "a/1", "a/2": "a/2", "b/2": "newer"}
+
+
+def test_a_move_onto_its_own_selection_is_refused_before_asking(api, ui, bucket):
+    for key in ("a/1", "a/a/1"):
+        put(api, bucket, key)
+    assert "a/a/1, which is itself selected" in rename(ui, bucket, folder="a/", name="a/a").text
 
 
 def test_a_destination_that_cannot_be_listed_is_not_taken_for_empty(api, bucket, versioned):

@@ -98,3 +98,18 @@ def test_a_later_bucket_of_the_same_name_is_left_alone(api, bucket):
     put(api, bucket, "a")
     assert finish(api, job) == ("failed", 0, 0)
     assert contents(api, bucket) == {"a": "a"}
+
+
+@pytest.mark.parametrize("version_deletes", [False, True])
+def test_the_page_says_what_happens_to_replicas(api, versioned, version_deletes):
+    destination = f"arn:aws:s3:::{api.new_bucket('Enabled')}"
+    rule = {"destination": destination, "version_deletes": version_deletes}
+    api.put(f"buckets/{versioned}/replication", {"rules": [rule]}, expect=200)
+    put(api, versioned, "a")
+    url = f"/ui/buckets/{versioned}/empty/"
+    page = logged_in(api).get(url).text
+    assert (f"permanent deletes to {destination}" in page) == version_deletes
+    assert "1 change has not been replicated" in page
+    limited = logged_in(api.new_user(allow("ListBucket*", "DeleteObject*")))
+    assert "may not read this bucket's replication rules" in limited.get(url).text
+    api.delete(f"buckets/{versioned}/replication", expect=204)

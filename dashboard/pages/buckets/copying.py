@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import asdict
+from datetime import timedelta
 
 from django import forms
 from django.contrib import messages
@@ -97,7 +98,13 @@ class CopyView(SelectionPage):
         dest_keys = [check_key(transfer.destination(key)) for key in keys]
         if transfer.dest_bucket == self.bucket:
             _check_overlap(folders, dest_keys, [transfer.destination(one) for one in folders])
-        unchanged = {"dest_unmodified_since": clock.now()}
+            if overlap := set(keys).intersection(dest_keys):
+                raise InvalidArgument(
+                    f"This would replace {min(overlap)}, which is itself selected."
+                    " Choose another destination."
+                )
+        # Modification times have whole seconds, so any write of this second counts as a later one.
+        unchanged = {"dest_unmodified_since": clock.now() - timedelta(seconds=1)}
         conflicts = find_conflicts(
             self.api, transfer, self.selected("key"), self.selected("folder")
         )

@@ -11,6 +11,7 @@ from dashboard.pages.buckets.base import BucketPage
 from dashboard.pages.buckets.fields import flag
 from dashboard.router import page
 from dashboard.views import errors_into
+from rest.configuration import Json
 
 _COUNTS = ("objects", "noncurrent_versions", "delete_markers", "open_uploads")
 
@@ -47,5 +48,27 @@ class EmptyView(BucketPage):
         form["confirm"].label = f"Type {self.bucket} to confirm"
         is_empty = not any(contents[name] for name in _COUNTS)
         return self.show(
-            "empty", title="Empty bucket", form=form, contents=contents, is_empty=is_empty
+            "empty",
+            title="Empty bucket",
+            form=form,
+            contents=contents,
+            is_empty=is_empty,
+            replication=self._replication(),
         )
+
+    def _replication(self) -> Json:
+        """Where the deletes are replicated to, and how many changes are not yet sent."""
+        if not self.versioning.get("enabled", True):
+            return {}
+        if (status := self.if_allowed("replication/status")) is None:
+            return {"is_unknown": True}
+        if not (links := status["results"]):
+            return {}
+        rules = self.api.get(f"{self.resource}/replication")["rules"]
+        deleting = {
+            one["destination"] for one in rules if one["enabled"] and one["version_deletes"]
+        }
+        return {
+            "deletes_at": sorted(deleting),
+            "pending": sum(one["pending_objects"] for one in links),
+        }

@@ -29,7 +29,8 @@ async def run(
     if item.operation == "move" and source_cell != cell:
         raise move_refusal()
     if cell is not None:
-        return await other_cells.connect().run_item(store, who, cell, asdict(item), dry_run)
+        sent = asdict(item) | {"before_seq": None}  # each cell has its own sequence
+        return await other_cells.connect().run_item(store, who, cell, sent, dry_run)
     assert source_cell is not None
     return await _copy_from(store, who, item, source_cell, dry_run)
 

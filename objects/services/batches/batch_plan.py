@@ -56,6 +56,8 @@ class Item:
     overwrite: bool = True
     dest_etag: str | None = None
     dest_unmodified_since: datetime | None = None
+    # The value of this cell's `version_seq` when the item's job was requested.
+    before_seq: int | None = None
 
     @property
     def dest_conditions(self) -> Conditions:
@@ -140,7 +142,7 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
             return Plan(target)
     else:
         draft.conditions = await overwrites.pin(
-            store, bucket, key, draft.conditions, item.dest_unmodified_since
+            store, bucket, key, draft.conditions, item.dest_unmodified_since, item.before_seq
         )
     delete = None
     if item.operation == "move":

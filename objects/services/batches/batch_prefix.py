@@ -58,7 +58,7 @@ class PrefixOperation:
     bucket_id: UUID | None = None
     bypass_governance: bool = False
 
-    def item(self, key: str, version: UUID) -> Item:
+    def item(self, key: str, version: UUID, before_seq: int | None = None) -> Item:
         renamed = None if self.dest_prefix is None else self.dest_prefix + key[len(self.prefix) :]
         return Item(
             self.operation,
@@ -70,6 +70,7 @@ class PrefixOperation:
             version,
             overwrite=self.overwrite,
             dest_unmodified_since=self.dest_unmodified_since,
+            before_seq=before_seq,
         )
 
 
@@ -134,7 +135,7 @@ async def run_page(
             continue
         match difference:
             case []:
-                items.append(work.item(key, newest))
+                items.append(work.item(key, newest, before_seq))
             case [_, _, "delete"]:
                 items.append(Item("delete", work.bucket, key, if_version=newest, is_undo=True))
             case [old, is_null, "restore"]:

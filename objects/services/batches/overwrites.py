@@ -5,18 +5,28 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 
+from core.db.pools import LISTING
 from core.errors import PreconditionFailed
 from objects.metadata.found import Question
 from objects.store import Store
 from objects.values.draft import Conditions
 
 TAKEN = "An object with this name exists at the destination, and was not replaced."
+_WRITTEN_SINCE = "SELECT 1 FROM version WHERE id = %s AND -rank >= %s"
 
 
 async def pin(
-    store: Store, bucket: str, key: str, conditions: Conditions, unmodified_since: datetime | None
+    store: Store,
+    bucket: str,
+    key: str,
+    conditions: Conditions,
+    unmodified_since: datetime | None,
+    before_seq: int | None = None,
 ) -> Conditions:
     """Check the destination now, and return the conditions that hold the commit to that check.
+
+    A guarded job also keeps what was committed since its `before_seq`, which the modification time
+    cannot tell: it has whole seconds, and a replica or an imported object has that of its source.
 
     The caller must have authorized the write: the error reveals that the object exists.
     """
@@ -29,6 +39,10 @@ async def pin(
         conditions.if_none_match
         or (conditions.if_match is not None and conditions.if_match.strip('"') != current.etag)
         or (unmodified_since is not None and current.last_modified > unmodified_since)
+    ):
+        raise PreconditionFailed(TAKEN)
+    if before_seq is not None and await store.lanes.fetch_one(
+        LISTING, _WRITTEN_SINCE, (current.id, before_seq)
     ):
         raise PreconditionFailed(TAKEN)
     return replace(conditions, if_version=current.id)
