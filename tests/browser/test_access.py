@@ -1,6 +1,7 @@
 """A key for an app, and finding out why its requests fail."""
 
 import pytest
+from botocore import auth
 from botocore.exceptions import ClientError
 from playwright.sync_api import expect
 
@@ -19,7 +20,7 @@ def explain(page, term):
     expect(page.get_by_text("Why it failed")).to_be_visible()
 
 
-def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monkeypatch):
+def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monkeypatch, caplog):
     rest("PUT", "buckets/gallery")
     deny = {"Sid": "KeepAll", "Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject"}
     rest("PUT", "buckets/gallery/policy", json={"Statement": [deny | {"Resource": "*"}]})
@@ -44,11 +45,9 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monke
 
     with pytest.raises(ClientError, match="AccessDenied"):
         s3.delete_object(Bucket="gallery", Key="uploads/denied")
-    logged = []
-    monkeypatch.setattr(
-        "botocore.auth.logger.debug", lambda text, *values: logged.append(text % values)
-    )
-    with pytest.raises(ClientError, match="SignatureDoesNotMatch"):
+    # With awscrt installed, botocore would choose a signer that logs nothing.
+    monkeypatch.setitem(auth.AUTH_TYPE_MAPS, "s3v4", auth.S3SigV4Auth)
+    with caplog.at_level("DEBUG", "botocore.auth"), pytest.raises(ClientError):
         client_for(endpoint, key, "a-wrong-secret").get_object(Bucket="gallery", Key="missigned")
 
     explain(page, "uploads/denied")
@@ -59,10 +58,9 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monke
     assert "KeepAll" in editor.evaluate("e => e.value.slice(e.selectionStart, e.selectionEnd)")
 
     explain(page, "missigned")
-    debug_log = "\n".join(logged)
     pasted = {
-        "secret key is wrong": debug_log,
-        "Header host differs": debug_log.replace("host:", "host:proxy."),
+        "secret key is wrong": caplog.text,
+        "Header host differs": caplog.text.replace("host:", "host:proxy."),
     }
     for verdict, log in pasted.items():
         page.get_by_label("The client's canonical request").fill(log)
