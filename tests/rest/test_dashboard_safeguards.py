@@ -188,3 +188,33 @@ def test_drives_that_share_disks_are_a_warning(site, monkeypatch, disks, warning
     monkeypatch.setattr(attention.default_policy, "current", lambda: "ec-6-3")
     text = attention.shared_disk_warning()
     assert (warning in text, bool(text)) == (True, bool(warning))
+
+
+def test_a_forecast_counts_versions_that_are_locked_for_now(ui, api, versioned):
+    lock = {"enabled": True, "mode": "GOVERNANCE", "days": 1}
+    api.put(f"buckets/{versioned}/object-lock", lock, expect=200)
+    for _ in range(4):
+        put(api, versioned, "a")
+    asked = submit(ui, api, versioned, "settings", "versioning", enabled="on", max_versions=1)
+    assert "Due now 0 old versions (0 B) Due in the end 3 old versions" in words(asked)
+
+
+def test_versions_to_keep_are_refused_on_a_bucket_that_keeps_none(ui, api, bucket):
+    page = submit(ui, api, bucket, "settings", "versioning", max_versions=5)
+    assert "Turn on Keep versions" in page.text
+
+
+@pytest.mark.parametrize(
+    ("action", "tab", "offer"),
+    [
+        ("GetBucketAcl", "permissions", "Full control"),
+        ("GetBucketPublicAccessBlock", "permissions", "Block public access"),
+        ("DeleteObject", "settings", "Empty bucket"),
+        ("DeleteObjectVersion", "settings", "Empty bucket"),
+    ],
+)
+def test_what_a_user_may_do_has_a_tab_that_opens(api, bucket, action, tab, offer):
+    ui = logged_in(api.new_user(allow("ListBucket", action), role="tenant_user"))
+    url = f"/ui/buckets/{bucket}/{tab}/"
+    assert url in ui.get(f"/ui/buckets/{bucket}/connect/").text
+    assert offer in ui.get(url).text

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from django import forms
+from django.http import HttpResponse
 
 from buckets.configuration.access import OWNERSHIPS
 from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY
 from core.errors import (
+    AccessDenied,
     InvalidArgument,
 )
 from dashboard.form_fields import refuse_unused
@@ -86,6 +88,15 @@ class AclView(RulesPage):
     cards = (PublicAccessForm, OwnershipForm)
     columns = ("Grantee", "Permission")
     advice = "ACL grants can let others list or write. To let them read objects, use a policy."
+
+    def show_cards(self, cards: list[SettingsForm]) -> HttpResponse:
+        """The grants and each card have a permission of their own, and any one opens the page."""
+        try:
+            return self.show(self.template, cards=cards, **self.context())
+        except AccessDenied:
+            if not cards:
+                raise
+        return self.show("forms", cards=cards)
 
     def cells(self, rule: Json) -> Sequence[str]:
         name = GROUPS.get(rule["grantee"]) or rule["display_name"] or rule["grantee"]

@@ -28,7 +28,10 @@ TAB_GROUPS = {
     "Sharing": {
         "connect": ("Connect", ""),
         "policy": ("Policy", "GetBucketPolicy"),
-        "acl": ("Permissions", "GetBucketAcl"),
+        "acl": (
+            "Permissions",
+            "GetBucketAcl GetBucketPublicAccessBlock GetBucketOwnershipControls",
+        ),
         "cors": ("CORS", "GetBucketCORS"),
         "website": ("Website", "GetBucketWebsite"),
         "cdn": ("CDN", "GetBucketWebsite"),
@@ -45,7 +48,7 @@ TAB_GROUPS = {
         "logging": ("Logs", "GetBucketLogging"),
     },
     "Settings": {
-        "settings": ("General", "GetBucketVersioning GetBucketTagging DeleteBucket"),
+        "settings": ("General", "ListBucket GetBucketVersioning GetBucketTagging DeleteBucket"),
         "protection": ("Protection", "GetEncryptionConfiguration GetBucketObjectLockConfiguration"),
     },
 }

@@ -112,6 +112,10 @@ class SettingsPage(BucketPage):
                 cards.append(
                     refused if isinstance(refused, kind) else self.form(kind, *self.load(kind.part))
                 )
+        return self.show_cards(cards)
+
+    def show_cards(self, cards: list[SettingsForm]) -> HttpResponse:
+        """Render the page with the cards that the user may read."""
         if self.cards and not cards:
             raise AccessDenied("You may not read these settings.")
         return self.show(self.template, cards=cards, **self.context())

@@ -31,6 +31,11 @@ class VersioningForm(SettingsForm):
     )
     retention_days = number("Days to keep old versions", help_text="Leave both empty to keep all.")
 
+    def clean(self) -> None:
+        if not (self.cleaned_data.get("enabled") or self.initial.get("status")):
+            message = "Turn on Keep versions, or empty this field."
+            refuse_unused(self, message, "max_versions", "retention_days")
+
     def review(self, view: BucketPage) -> Json:
         limits = {name: self.cleaned_data[name] for name in ("max_versions", "retention_days")}
         if not any(limits.values()) or limits.keys().isdisjoint(self.changed_data):
@@ -77,7 +82,7 @@ class GeneralSettingsView(SettingsPage):
     def context(self) -> Json:
         context = {
             "limits": self.if_allowed("limits"),
-            "may_empty": self.may("s3:DeleteObject", ""),
+            "may_empty": self.may("s3:DeleteObject", "") or self.may("s3:DeleteObjectVersion", ""),
             "may_delete": self.may("s3:DeleteBucket"),
         }
         if (here := membership.current) is None:

@@ -60,8 +60,8 @@ def preview(
 ) -> Preview:
     """What a pass at `at` (or now) would touch. Without rules or limits: by the saved ones.
 
-    With `eventually`, every age and date has been reached, and each transition counts the objects
-    that would pass through it.
+    With `eventually`, every age and date has been reached, every lock has ended and replication
+    has caught up. Each transition counts the objects that would pass through it.
     """
     if eventually and at is not None:
         raise InvalidArgument("Give either at or eventually.")
@@ -79,7 +79,7 @@ def preview(
     for action in plan(lifecycle, retention, result.at, bucket.storage_classes):
         line = ActionPreview(action.rule.id, action.kind, action.target)
         result.actions.append(line)
-        for page, _ in pages(bucket.id, action):
+        for page, _ in pages(bucket.id, action, with_protected=eventually):
             due = [one for one in page if eventually or not action.target or one.id not in seen]
             line.objects += len(due)
             line.bytes += sum(one.size for one in due)

@@ -41,6 +41,7 @@ _IS_DUE = f"""(
     AND tags @> %(tags)s::jsonb AND size > %(above)s AND size < %(below)s
     AND CASE WHEN %(moves)s THEN
         NOT is_marker AND storage_class = ANY (%(sources)s::text[]) AND tiering -> 'target' IS NULL
+    WHEN %(with_protected)s THEN true
     ELSE coalesce(replication, '') NOT IN ('PENDING', 'FAILED')
         AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
     END
@@ -106,10 +107,17 @@ class Due(NamedTuple):
 
 
 def pages(
-    bucket_id: UUID, action: Action, position: Position | None = None
+    bucket_id: UUID,
+    action: Action,
+    position: Position | None = None,
+    *,
+    with_protected: bool = False,
 ) -> Iterator[tuple[list[Due], Position]]:
-    """Pages of what is due, which may be empty, each with the position after it."""
-    values = _values(bucket_id, action)
+    """Pages of what is due, which may be empty, each with the position after it.
+
+    For forecasts, `with_protected` adds versions that are locked or wait for replication.
+    """
+    values = _values(bucket_id, action) | {"with_protected": with_protected}
     if action.kind == "abort_upload":
         [after] = position or [str(UUID(int=0))]
         while rows := statements.rows(_UPLOADS, **values, after=after):
@@ -185,6 +193,7 @@ def _values(bucket_id: UUID, action: Action) -> dict[str, Any]:
         "below": rule.size_less_than or 2**63 - 1,
         "keep": action.keep_newer,
         "moves": action.target is not None,
+        "with_protected": False,
         "sources": list(action.sources),
         "rows": PAGE_ROWS,
         "days": PAGE_DAYS,
