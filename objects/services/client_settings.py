@@ -44,9 +44,11 @@ class ClientSettings:
             for text in (self.endpoint, self.bucket, self.prefix, f"{self.prefix}hello.txt")
         )
         if writes:
+            # Under SSE-KMS the ETag is no MD5. rclone would take its upload for corrupt and
+            # delete it, unless it skips that comparison.
             aws, rclone = (
                 f"cp hello.txt {url}",
-                f"copy --no-check-dest --s3-no-head hello.txt {remote}",
+                f"copy --no-check-dest --s3-no-head --ignore-checksum hello.txt {remote}",
             )
             python = f's3.put_object(Bucket={bucket}, Key={key}, Body=b"Hello")'
             node = f'await s3.putObject({{ Bucket: {bucket}, Key: {key}, Body: "Hello" }});'

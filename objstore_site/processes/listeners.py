@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from core.config import Config
@@ -14,11 +14,13 @@ from objstore_site.running import reachable
 
 @dataclass(frozen=True)
 class Listener:
-    """`cert_file` is empty without TLS."""
+    """`cert_file` is empty without TLS. `s3_url` and `region` are the configured ones."""
 
     host: str
     port: int
     cert_file: str
+    s3_url: str = ""
+    region: str = ""
 
     @property
     def url(self) -> str:
@@ -32,7 +34,11 @@ def record(config: Config, role: str) -> None:
         return
     settings = config.s3 if role == "gateway" else config.console
     listener = Listener(
-        settings.host or "127.0.0.1", settings.port, str(config.tls.cert_file or "")
+        settings.host or "127.0.0.1",
+        settings.port,
+        str(config.tls.cert_file or ""),
+        config.s3.url,
+        config.s3.region,
     )
     with suppress(OSError):
         _file(config, role).parent.mkdir(parents=True, exist_ok=True)
@@ -45,6 +51,19 @@ def read(config: Config, role: str) -> Listener | None:
         return Listener(**json.loads(_file(config, role).read_bytes()))
     except FileNotFoundError:
         return None
+
+
+def as_started(config: Config) -> Config:
+    """The configuration with the gateway's noted address. A given public URL or region wins."""
+    if (gateway := read(config, "gateway")) is None:
+        return config
+    s3 = replace(
+        config.s3, host=gateway.host, port=gateway.port, url=config.s3.url or gateway.s3_url
+    )
+    if gateway.region and "OBJSTORE_S3_REGION" not in config.explicit:
+        s3 = replace(s3, region=gateway.region)
+    cert_file = Path(gateway.cert_file) if gateway.cert_file else None
+    return replace(config, s3=s3, tls=replace(config.tls, cert_file=cert_file))
 
 
 def _file(config: Config, role: str) -> Path:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -88,12 +87,7 @@ def _add_endpoints(report: Report, config: Config) -> None:
         report.problems.append(Problem(State.WARNING, text, "Restart it with this release."))
         return
     report.s3_url = gateway.url
-    as_started = replace(
-        config,
-        s3=replace(config.s3, host=gateway.host, port=gateway.port),
-        tls=replace(config.tls, cert_file=Path(gateway.cert_file) if gateway.cert_file else None),
-    )
-    status, reason = readiness.probe_gateway(as_started, _TIMEOUT_S)
+    status, reason = readiness.probe_gateway(listeners.as_started(config), _TIMEOUT_S)
     # S3 works without Redis, which has its own check.
     if status != 200 and reason.strip() != "Redis is unreachable":
         text = f"The S3 gateway is not ready: {'; '.join(reason.strip().splitlines())}."

@@ -2,12 +2,15 @@
 
 import json
 import subprocess
+from dataclasses import replace
 from io import StringIO
 
 import pytest
 from django.core.management import CommandError, call_command
 
+from core.config import config, override
 from core.signing.sigv4_client import Signer
+from objstore_site.processes import listeners
 from tenants.models import AccessKey
 from tests.rest.logins import logged_in
 from tests.rest.objects import allow, put
@@ -129,3 +132,13 @@ def test_the_form_keeps_refused_input_and_no_form_defaults_to_root(api, bucket):
     assert "already a user" in page.text
     assert page.text.count(" checked") == 2
     assert ui.get("/ui/access/keys/new/").context["form"]["user"].value() is None
+
+
+@pytest.mark.parametrize("url", ["", "https://s3.example.org"])
+def test_the_command_names_the_address_that_the_store_was_started_with(api, bucket, tmp_path, url):
+    flags = ["--tenant", api.tenant.name, "--bucket", bucket, "--access=read", "--json"]
+    with override(replace(config(), home=tmp_path), s3={"url": ""}):
+        with override(s3={"port": 9400, "url": url, "region": "eu-1"}) as started:
+            listeners.record(started, "gateway")
+        shown = json.loads(command("create-app", "app", *flags))
+    assert (shown["endpoint"], shown["region"]) == (url or "http://127.0.0.1:9400", "eu-1")

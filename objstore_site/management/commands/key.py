@@ -10,12 +10,13 @@ from datetime import timedelta
 from django.core.management.base import CommandError
 
 from core import clock
-from core.config import config
+from core.config import config, override
 from core.settings import values
 from objects.services import app_keys
 from objects.services.client_settings import ClientSettings
 from objects.services.presign import public_endpoint
 from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, Options
+from objstore_site.processes import listeners
 from tenants import accounts
 from tenants.management.commands import key
 from tenants.policy.presets import ACCESS_LEVELS
@@ -61,9 +62,12 @@ class Command(key.Command):
             expires_at=clock.now() + timedelta(seconds=lifetime_s) if lifetime_s else None,
         )
         tenant = accounts.find_tenant(options["tenant"] or config().cluster.tenant)
+        with override(listeners.as_started(config())) as started:
+            endpoint = public_endpoint(socket.gethostname())
         issued = app_keys.create_unchecked(tenant, wanted, ACTOR)
         client = ClientSettings(
-            endpoint=public_endpoint(socket.gethostname()),
+            endpoint=endpoint,
+            region=started.s3.region,
             bucket=wanted.buckets[0],
             prefix=wanted.prefix,
             access_key=issued.access_key,
