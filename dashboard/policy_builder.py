@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import unicodedata
 from typing import Any
 
 from django import forms
@@ -83,7 +84,8 @@ def parse(text: str) -> Json:
         raise InvalidArgument("The policy is nested too deeply.") from None
     except ValueError as error:
         line = getattr(error, "lineno", None)
-        raise InvalidArgument(f"The policy is not valid JSON. {error}.", line=line) from None
+        message = f"The policy is not valid JSON. {error}.{_stray_character(error)}"
+        raise InvalidArgument(message, line=line) from None
     if not isinstance(policy, dict):
         raise InvalidArgument("A policy is a JSON object with a Statement.")
     return policy
@@ -130,6 +132,15 @@ def examples(bucket: str) -> dict[str, Json]:
         },
         "Protect old versions": deny | {"Action": "s3:DeleteObjectVersion"},
     }
+
+
+def _stray_character(error: ValueError) -> str:
+    """Text from a web page or a word processor has spaces and quotes that only look right."""
+    found = error.doc[error.pos : error.pos + 1] if isinstance(error, json.JSONDecodeError) else ""
+    if found.isascii():
+        return ""
+    name = unicodedata.name(found, "character").lower()
+    return f" Replace the {name} (U+{ord(found):04X}) there: JSON needs plain spaces and quotes."
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> Json:

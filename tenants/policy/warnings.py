@@ -37,7 +37,11 @@ def find_warnings(policy: Policy, exists: Callable[[str], bool]) -> list[PolicyW
     found = [
         PolicyWarning(statement.decision.position or 0, message)
         for statement in policy.statements
-        for message in (*_about_actions(statement), *_about_principals(statement, exists))
+        for message in (
+            *_about_actions(statement),
+            *_about_resources(statement),
+            *_about_principals(statement, exists),
+        )
     ]
     return sorted(found, key=lambda one: one.position)
 
@@ -52,6 +56,13 @@ def _about_actions(statement: Statement) -> Iterator[str]:
             yield f"There is no action {action}."
         elif needed.isdisjoint(offered):
             yield f"{action} fits none of its resources. It applies to {_NEEDS[max(needed)]}."
+
+
+def _about_resources(statement: Statement) -> Iterator[str]:
+    written = statement.decision.statement or {}
+    for resource in _listed(written.get("Resource") or written.get("NotResource", [])):
+        if resource != resource.rstrip():
+            yield f"The resource {resource!r} matches only names that end with white space."
 
 
 def _about_principals(statement: Statement, exists: Callable[[str], bool]) -> Iterator[str]:
@@ -82,8 +93,8 @@ def _kind_of_action(action: str) -> str:
 def _kinds_of(resource: str) -> set[str]:
     if Patterns([resource]).matches(f"{ARN_PREFIX}*"):
         return set(_NEEDS)
-    service, separator, name = _VARIABLE.sub("x", resource).partition(":::")
-    if not Patterns([service + separator]).matches(ARN_PREFIX):
+    *fields, name = _VARIABLE.sub("x", resource).split(":", 5)
+    if not Patterns([":".join(fields) + ":"]).matches(ARN_PREFIX):
         return set()
     if "/" in name:
         return {"object"}

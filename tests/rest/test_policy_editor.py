@@ -26,6 +26,7 @@ def text_of(*statements):
         ("PutBucketObjectLockConfiguration", "photos/*", "applies to a bucket"),
         ("ListAllMyBuckets", "photos", "applies to the resource *"),
         ("GetObjekt", "photos/*", "no action s3:GetObjekt"),
+        ("GetObject", "photos/* ", "white space"),
         ("GetObject", "photos*", None),
         ("Get*", "photos", None),
         ("ListBucket", "${aws:PrincipalTag/team}", None),
@@ -101,3 +102,13 @@ def test_explain_uses_unsaved_text_and_saves_nothing(ui, api, bucket):
 def test_warnings_are_repeated_after_saving(ui):
     document = text_of(allow("GetObject", resource="photos"))
     assert "fits none" in save(ui, "/ui/access/policies/new/", name="p", document=document).text
+
+
+def test_pasted_text_is_accepted_or_its_stray_character_is_named(ui):
+    def check(text):
+        return ui.post("/ui/policy/check/", {"kind": "identity", "text": text}).json()["findings"]
+
+    text = text_of(allow("GetObject", Resource="arn:aws:s3:*:*:photos/*"))
+    assert check("\ufeff" + text.replace("\n", "\r\n")) == []
+    assert "no-break space" in check(text.replace("  ", "\xa0 "))[0]["message"]
+    assert "quotation mark" in check(text.replace('"Allow"', "\u201cAllow\u201d"))[0]["message"]
