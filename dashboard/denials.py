@@ -41,7 +41,14 @@ def present(api: Api, denial: Json) -> Json:
         return _with_statement(replace(api, tenant=owner.name) if owner else api, denial)
     if bucket and denial["source"] == "default":
         links["Edit the bucket's policy"] = reverse("ui:bucket_policy", args=[bucket["name"]])
-    return {"reason": denial["reason"], "links": links}
+    return {"reason": denial["reason"] + _listed_part(denial), "links": links}
+
+
+def _listed_part(denial: Json) -> str:
+    """A listing's resource is the bucket, which does not show why a key for a folder is refused."""
+    if (prefix := denial.get("prefix")) is None:
+        return ""
+    return f" It asked for the prefix {prefix!r}." if prefix else " It asked for the whole bucket."
 
 
 def _with_statement(api: Api, denial: Json) -> Json:

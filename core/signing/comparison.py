@@ -64,7 +64,8 @@ def compare(server: str, pasted: str) -> list[Difference]:
     if not candidates:
         raise InvalidArgument(
             "No canonical request was found. It starts with a line such as GET, and ends with an"
-            " empty line, the signed headers and the payload's hash."
+            " empty line, the signed headers and the payload's hash. If the log of the AWS CLI or"
+            " boto3 has none, run it again with BOTO_DISABLE_CRT=true."
         )
     ours = _parts(server.split("\n"))
     return min((_differences(ours, theirs) for theirs in candidates), key=len)

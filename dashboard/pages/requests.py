@@ -35,6 +35,11 @@ _ADVICE = {
     "SignatureDoesNotMatch": "Either the secret is wrong, or the request changed after signing.",
     "SlowDown": "A rate limit or the store's load refused it. The client should retry later.",
 }
+_ROLE_ADVICE = (
+    "The role must exist, and its trust policy must allow the caller. Unless that names a caller of"
+    " the same tenant directly, the caller's policies must allow sts:AssumeRole too. A Deny in"
+    " either wins."
+)
 _SERVER_ADVICE = "An operator can find the cause by searching the logs for the request id."
 
 
@@ -82,9 +87,15 @@ class FailureView(AccessView):
             failure=failure,
             recorded=recorded,
             denial=denials.present(self.api, recorded) if "action" in recorded else None,
-            advice=_ADVICE.get(failure.code, _SERVER_ADVICE if failure.status >= 500 else ""),
+            advice=_advice(failure),
             form=form,
             differences=differences,
         )
 
     post = get
+
+
+def _advice(failure: FailedRequest) -> str:
+    if (failure.operation, failure.code) == ("AssumeRole", "AccessDenied"):
+        return _ROLE_ADVICE
+    return _ADVICE.get(failure.code, _SERVER_ADVICE if failure.status >= 500 else "")

@@ -266,6 +266,8 @@ def enforce(found: Found, request: AccessRequest) -> None:
         caller=caller and caller.describe(),
         bucket=bucket and {"name": bucket.name, "tenant_id": str(bucket.tenant_id)},
     )
+    if request.action.startswith("s3:ListBucket") and not request.is_preliminary:
+        error.denial["prefix"] = (request.parameters.prefix or "")[:1024]
     raise error
 
 

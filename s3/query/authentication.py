@@ -30,7 +30,9 @@ async def authenticate(call: Call, store: Store, service: str, body: bytes) -> C
     if not is_access_key(claim.access_key):
         raise InvalidClientTokenId()
     token = call.headers.get(TOKEN)
-    caller = (await store.look(Question(signing_credential(claim.access_key, token)))).caller
+    # Kept even if the request is refused, so that the failure is listed for the key's tenant.
+    call.found = await store.look(Question(signing_credential(claim.access_key, token)))
+    caller = call.found.caller
     if caller is None:
         raise InvalidClientTokenId()
     sigv4.verify(

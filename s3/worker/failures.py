@@ -10,6 +10,7 @@ _KEY_ERRORS = frozenset(
     {
         "SignatureDoesNotMatch",
         "InvalidAccessKeyId",
+        "InvalidClientTokenId",
         "InvalidToken",
         "ExpiredToken",
         "AccountProblem",

@@ -126,3 +126,25 @@ def test_watches_are_bounded_and_end(api):
     own.update(expires_at="2001-01-01T00:00Z")
     watches.expire()
     assert not own.exists()
+
+
+def test_a_refused_listing_names_its_prefix(api, bucket):
+    user = api.new_user(allow("ListBucket", Condition={"StringLike": {"s3:prefix": "app/*"}}))
+    for query, asked in (("?prefix=app", "the prefix 'app'."), ("", "the whole bucket.")):
+        user.s3("GET", f"/{bucket}{query}")
+        assert logged_in(api).get(last_failure(api)).context["denial"]["reason"].endswith(asked)
+
+
+def test_failed_sts_requests_are_explained_to_the_keys_tenant(site, api):
+    key = api.new_user().key
+    body = (
+        b"Action=AssumeRole&Version=2011-06-15&RoleSessionName=ab&RoleArn=arn:aws:iam::t:role/none"
+    )
+    headers = {"content-type": "application/x-www-form-urlencoded"}
+    for secret, shown in (
+        ("a-wrong-secret", "Canonical request"),
+        (key.secret_key, "trust policy"),
+    ):
+        signer = Signer(key.access_key, secret, service="sts")
+        site.send_s3(in_header(signer, "POST", "/", body, headers))
+        assert shown in logged_in(api).get(last_failure(api)).text
