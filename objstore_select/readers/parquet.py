@@ -9,6 +9,7 @@ import io
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 from itertools import repeat
+from textwrap import shorten
 from typing import Any
 
 import pyarrow as pa
@@ -51,7 +52,7 @@ def read(source: Source, members: set[str] | None, offsets: range | None) -> Ite
             for batch in file.iter_batches(_BATCH_ROWS, [index], names, use_threads=False):
                 row_count += batch.num_rows
                 source.count_processed(batch.nbytes)
-                columns = [_values(name, batch.column(name)) for name in names]
+                columns = [_values(name, batch) for name in names]
                 for row in zip(*columns, strict=True):
                     yield dict(zip(names, row, strict=True))
             # Arrow stops without an error when the columns end early.
@@ -70,15 +71,19 @@ def _start(group: Any) -> int:
     return int(first.dictionary_page_offset or first.data_page_offset)
 
 
-def _values(name: str, column: Any) -> list[Any]:
+def _values(name: str, batch: Any) -> list[Any]:
+    column = batch.column(name)
     try:
         stored, convert = _mapping(column.type)
         values: list[Any] = (column if stored == column.type else column.cast(stored)).to_pylist()
         return values if convert is _unchanged else list(map(_nullable(convert), values))
     except (TypeError, UnicodeDecodeError, OverflowError, pa.ArrowNotImplementedError):
+        # After `SELECT *`, the user may have no other way to learn the names.
+        others = ", ".join(shown(one) for one in batch.schema.names if one != name)
+        hint = f" The other columns are {shorten(others, 1000)}." if others else ""
         raise errors.UnsupportedParquetType(
             f"The column {shown(name)} of type {column.type!s:.100} has values that SQL cannot"
-            " represent. Leave it out of the query."
+            f" represent. Leave it out of the query.{hint}"
         ) from None
 
 

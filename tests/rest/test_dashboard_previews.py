@@ -110,3 +110,10 @@ def test_a_query_reports_its_errors_and_limits(query, monkeypatch):
         assert "alert-danger" in query("a.csv", body, expression=expression).text
     monkeypatch.setattr(tables, "MAX_QUERY_S", -1)
     assert "was stopped" in query("a.csv", body).text
+
+
+def test_a_binary_column_does_not_hide_the_names_of_the_others(query):
+    parquet = io.BytesIO()
+    pq.write_table(pa.table({"city": ["Lima"], "shape": [b"\xff"], "n": [1]}), parquet)
+    (error,) = query("a.parquet", parquet.getvalue()).context["form"].non_field_errors()
+    assert "The other columns are 'city', 'n'." in error
