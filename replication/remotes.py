@@ -179,6 +179,7 @@ def probe(remote: Remote) -> bool:
 
     Returns whether the key may list buckets.
     """
+    hint = ""
     try:
         ask = partial(_ask_protocol, remote.endpoint)
         answer = deadline.call(f"The remote {remote.name}", ask, timeout_s=2 * CONNECT_S)
@@ -187,12 +188,17 @@ def probe(remote: Remote) -> bool:
         remote.is_objstore = answer.headers.get("x-objstore-replication") == str(PROTOCOL)
         if remote.is_objstore:
             remote.region = answer.headers.get("x-amz-bucket-region", remote.region)
+        elif answer.headers.get("content-type", "").startswith("text/html"):
+            hint = "It answers with a web page. Give the address of the S3 API, not of a console. "
         with closing(RemoteClient(remote)) as client:
-            client.list_buckets()
+            listed = client.list_buckets()
+        # botocore takes any well-formed page for an empty answer.
+        if hint and "Buckets" not in listed:
+            raise ValueError("It did not list any buckets.")
     except (*CLIENT_ERRORS, ValueError) as error:
         # A key that may only replicate cannot list buckets, but its signature was accepted.
         if error_code(error) != "AccessDenied":
-            raise InvalidRequest(f"Cannot use {remote.endpoint}: {error}") from error
+            raise InvalidRequest(f"Cannot use {remote.endpoint}: {hint}{error}") from error
         return False
     return True
 

@@ -190,6 +190,21 @@ def test_an_unsaved_cdn_is_tested_at_its_provider(client, name):
     assert not Cdn.objects.filter(name=name).exists()
 
 
+@pytest.mark.parametrize("page", [b"<html></html>", b"<!doctype html><br>"])
+def test_a_web_page_does_not_pass_for_a_remote(client, page):
+    with serving(lambda call: (200, {"content-type": "text/html"}, page)) as console:
+        shown = trial(client, "remotes/new/", endpoint=console.url, access_key="a", secret_key="b")
+    assert "Give the address of the S3 API" in shown
+
+
+def test_a_tier_is_not_added_at_a_missing_directory(client, operator, name, tmp_path):
+    path, directory = "tiers/new/?kind=filesystem", tmp_path / "unmounted"
+    assert "mount it first" in submit(client, path, name=name, location=str(directory)).text
+    directory.mkdir()
+    save(client, path, name=name, location=str(directory))
+    operator.delete(f"storage-classes/{name}", expect=204)
+
+
 def test_a_tiers_secret_is_kept_but_never_sent_elsewhere(client, operator, s3, s3_options, name):
     assert PASSED in trial(client, "tiers/new/?kind=s3", **s3_options)
     assert s3.list_objects_v2(Bucket=s3_options["bucket_name"])["KeyCount"] == 0
@@ -280,6 +295,7 @@ def test_a_hosts_own_backup_settings_win_and_cannot_be_changed(client, operator,
 
 def test_a_shorter_retention_asks_first(client, home):
     assert "with its unit" in submit(client, "backups/schedule/", keep_s="7").text
+    assert "the last 3 minutes" in submit(client, "backups/schedule/", keep_s="3M").text
     asked = submit(client, "backups/schedule/", keep_s="1d")
     assert "deleted for good" in asked.text
     accepted = dict.fromkeys(asked.context["form"].errors, "on")

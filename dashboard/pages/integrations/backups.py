@@ -9,6 +9,7 @@ from django.http import HttpRequest, HttpResponse
 
 from core.errors import InvalidArgument
 from core.settings import values
+from core.wording import counted
 from dashboard.pages.integrations.base import FormPage, Integration, IntegrationPage
 from dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
 from dashboard.pages.integrations.storage_form import StorageForm
@@ -24,6 +25,14 @@ class DestinationForm(StorageForm):
 
     def body(self) -> Json:
         return self.test_body()
+
+
+def _in_words(duration_s: int) -> str:
+    """Spells out the unit, since somebody who types 3M may mean months."""
+    for unit, length_s in (("day", 86_400), ("hour", 3600), ("minute", 60)):
+        if duration_s % length_s == 0:
+            return counted(duration_s // length_s, unit)
+    return counted(duration_s, "second")
 
 
 class SecondsField(forms.CharField):
@@ -90,8 +99,9 @@ class ScheduleForm(forms.Form):
     def _loss(self) -> str:
         changes, losses = self.changes(), []
         if any(changes[n] < self.initial[n] for n in ("keep_s", "keep_at_most") if n in changes):
+            period = _in_words(self.cleaned_data["keep_s"])
             losses.append(
-                f"Backups that are not needed for the last {self['keep_s'].value()}, or are not"
+                f"Backups that are not needed for the last {period}, or are not"
                 f" among the newest {self.cleaned_data['keep_at_most']}, are deleted for good."
             )
         if changes.get("enabled") is False:

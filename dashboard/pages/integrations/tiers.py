@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from django import forms
+from django.http import HttpResponse
 
 from dashboard.pages.integrations.base import FormPage, Integration, ListPage, RemovalPage
+from dashboard.pages.integrations.forms import IntegrationForm
 from dashboard.pages.integrations.storage_form import StorageForm
 from dashboard.router import page
 from objects.tiers import options
@@ -91,6 +93,12 @@ class TierFormView(FormPage):
 
     def kind_of(self, saved: Json) -> str:
         return options.short_name(saved["backend"]) or _LOCAL
+
+    def save(self, name: str, form: IntegrationForm) -> HttpResponse:
+        if form.kind == "filesystem" and not name:
+            # Adding would create a mistyped or unmounted directory on this host's own disk.
+            self.test(form.test_body())
+        return super().save(name, form)
 
 
 @page("integrations/tiers/<str:name>/remove/", "integrations_tiers_remove")
