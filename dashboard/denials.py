@@ -71,7 +71,9 @@ def _current_policy(api: Api, denial: Json) -> tuple[str, str, Json]:
     if denial["source"] == "bucket_policy":
         name = denial["bucket"]["name"]
         return reverse("ui:bucket_policy", args=[name]), "text", api.get(f"buckets/{name}/policy")
-    if denial["policy"] is None:
+    if denial["source"] == "trust_policy":
+        kind, field, lookup = "role", "trust_policy", {"name": denial["role"]}
+    elif denial["policy"] is None:
         kind, field, lookup = "user", "policy", {"pk": denial["caller"]["id"]}
     elif denial["policy"].startswith("arn:"):
         kind, field, lookup = "policy", "document", {"name": denial["policy"].rpartition("/")[2]}

@@ -112,7 +112,9 @@ def assume_role(
     actions, keys = _needs("AssumeRole", role, request, tags, external_id)
     for action in actions:
         if not _may(actor, caller, action, role, keys):
-            raise _refusal(caller.arn, action)
+            error = _refusal(caller.arn, action)
+            error.denial = _explicit_denial(actor, caller, action, role, keys)
+            raise error
     session = _role_session(role, request, issued_to=caller.arn)
     if parent is None:
         session.source_key_id = caller.key_id
@@ -239,6 +241,21 @@ def _may(actor: Actor, caller: Caller, action: str, role: IamRole, keys: Keys) -
     itself = [name for name in caller.own_names if name != EVERYONE]
     is_member = caller.tenant_id == role.tenant_id
     return own.allowed or (is_member and trust.decide(action, "*", context, itself).allowed)
+
+
+def _explicit_denial(
+    actor: Actor, caller: Caller, action: str, role: IamRole, keys: Keys
+) -> dict[str, object] | None:
+    """The Deny that refused a role, for the caller's admins. Another tenant's role stays hidden."""
+    if caller.tenant_id != role.tenant_id:
+        return None
+    decision = actor.decide(action, role.arn, keys)
+    if not decision.is_explicit_deny:
+        trust = parse_trust_policy(role.trust_policy, is_stored=True)
+        decision = trust.decide(action, "*", actor.context(keys), caller.names)
+    if not decision.is_explicit_deny:
+        return None
+    return decision.describe(action, role.arn, caller=caller.describe(), role=role.name)
 
 
 def _role_session(role: IamRole, request: RoleRequest, issued_to: str) -> IamSession:

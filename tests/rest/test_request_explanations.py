@@ -148,3 +148,15 @@ def test_failed_sts_requests_are_explained_to_the_keys_tenant(site, api):
         signer = Signer(key.access_key, secret, service="sts")
         site.send_s3(in_header(signer, "POST", "/", body, headers))
         assert shown in logged_in(api).get(last_failure(api)).text
+
+
+def test_a_deny_in_a_trust_policy_is_shown_only_within_its_tenant(site, api, other):
+    deny = {"Sid": "Closed", "Effect": "Deny", "Principal": "*", "Action": "sts:AssumeRole"}
+    role = api.post("iam/roles", {"name": "r", "trust_policy": {"Statement": deny}}).json()
+    body = f"Action=AssumeRole&Version=2011-06-15&RoleSessionName=ab&RoleArn={role['arn']}".encode()
+    headers = {"content-type": "application/x-www-form-urlencoded"}
+    for key in (api.new_user().key, other.new_user().key):
+        signer = Signer(key.access_key, key.secret_key, service="sts")
+        site.send_s3(in_header(signer, "POST", "/", body, headers))
+    assert f"{role['id']}/edit/#trust_policy:" in logged_in(api).get(last_failure(api)).text
+    assert "Closed" not in logged_in(other).get(last_failure(other)).text
