@@ -5,7 +5,7 @@ import json
 import pytest
 
 from core.errors import MalformedPolicy, MalformedPolicyDocument
-from dashboard.pages.buckets.policy import examples
+from dashboard.policy_builder import examples
 from tenants.iam.actors import context_of
 from tenants.policy.parser import parse_bucket_policy, parse_identity_policy
 from tenants.policy.tags import tag_keys
