@@ -3,6 +3,13 @@
 from axe_playwright_python.sync_playwright import Axe
 
 TIMEOUT_MS = 60_000
+# A periodic refresh must not replace the elements that axe is looking at.
+_HOLD_REFRESHES = """() => {
+    window.holdRefresh = (event) => {
+        if (event.detail.requestConfig.elt.matches("[hx-trigger*=every]")) event.preventDefault();
+    };
+    addEventListener("htmx:beforeSwap", holdRefresh);
+}"""
 
 
 def log_in(page, username, password):
@@ -14,24 +21,20 @@ def log_in(page, username, password):
 
 def assert_accessible(page):
     """axe-core finds nothing serious or critical."""
+    page.wait_for_load_state()
+    page.evaluate(_HOLD_REFRESHES)
     found = [
         (violation["id"], node["html"], node["failureSummary"])
         for violation in Axe().run(page).response["violations"]
         if violation["impact"] in ("serious", "critical")
         for node in violation["nodes"]
     ]
+    page.evaluate("removeEventListener('htmx:beforeSwap', holdRefresh)")
     assert found == [], f"{page.url}: {found}"
 
 
 def confirm(page):
     page.get_by_role("dialog").get_by_role("button", name="Confirm").click()
-
-
-def freeze_and_check(page):
-    """A live refresh must not replace the elements that axe is looking at."""
-    page.wait_for_load_state()
-    page.evaluate("addEventListener('htmx:beforeSwap', (event) => event.preventDefault())")
-    assert_accessible(page)
 
 
 def press(scope, name, role="button"):

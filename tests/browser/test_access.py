@@ -5,7 +5,7 @@ from botocore import auth
 from botocore.exceptions import ClientError
 from playwright.sync_api import expect
 
-from tests.browser.support import freeze_and_check, press
+from tests.browser.support import assert_accessible, press
 from tests.s3.accounts import client_for
 from tests.support.local_store import wait_for
 
@@ -29,11 +29,11 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monke
     page.get_by_label("Name", exact=True).fill("gallery-app")
     page.get_by_label("Prefix", exact=True).fill("uploads")
     page.get_by_label("Read and write").check()
-    freeze_and_check(page)
+    assert_accessible(page)
     press(page, "Create key")
     with page.expect_download() as download:
         press(page, "Download .env")
-    freeze_and_check(page)
+    assert_accessible(page)
     env = dict(line.split("=", 1) for line in download.value.path().read_text().splitlines())
     endpoint, key = env["AWS_ENDPOINT_URL"], env["AWS_ACCESS_KEY_ID"]
     s3 = client_for(endpoint, key, env["AWS_SECRET_ACCESS_KEY"])
@@ -41,7 +41,7 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monke
     page.goto("/ui/requests/?q=gallery-app")
     s3.put_object(Bucket="gallery", Key="uploads/<b>cat", Body=b"x")
     expect(page.get_by_role("table")).to_contain_text("/gallery/uploads/<b>cat")
-    freeze_and_check(page)
+    assert_accessible(page)
 
     with pytest.raises(ClientError, match="AccessDenied"):
         s3.delete_object(Bucket="gallery", Key="uploads/denied")
@@ -66,7 +66,7 @@ def test_an_app_gets_a_key_and_its_failures_explain_themselves(page, rest, monke
         page.get_by_label("The client's canonical request").fill(log)
         press(page, "Compare")
         expect(page.get_by_text(verdict)).to_be_visible()
-    freeze_and_check(page)
+    assert_accessible(page)
 
     page.set_viewport_size({"width": 375, "height": 700})
     zone = {"timezoneId": "Asia/Tokyo"}

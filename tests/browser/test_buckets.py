@@ -15,7 +15,7 @@ import pytest
 from playwright.sync_api import expect
 
 from core.names import random_hex
-from tests.browser.support import TIMEOUT_MS, assert_accessible
+from tests.browser.support import TIMEOUT_MS, assert_accessible, press
 from tests.support.images import image
 
 pytestmark = pytest.mark.cluster
@@ -26,10 +26,6 @@ def bucket(rest):
     name = f"bucket-{random_hex(8)}"
     rest("PUT", f"buckets/{name}")
     return name
-
-
-def press(page, name, role="button"):
-    page.get_by_role(role, name=name, exact=True).click()
 
 
 def sees(page, text):

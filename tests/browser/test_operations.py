@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 from django_otp.oath import totp
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, confirm, freeze_and_check, press
+from tests.browser.support import assert_accessible, confirm, press
 from tests.support.local_store import wait_for
 
 
@@ -27,12 +27,12 @@ def test_logging_in_with_a_second_factor(anonymous_page, rest):
         press(page, "Log in")
 
     page.goto("/")
-    freeze_and_check(page)
+    assert_accessible(page)
     log_in()
     press(page, "Account: two-factor", "link")
     press(page, "Set up", "link")
     key = b32decode(page.locator("#setup-key").inner_text())
-    freeze_and_check(page)
+    assert_accessible(page)
     page.get_by_label("Your password").fill(password)
     page.get_by_label("Authentication code").fill(f"{totp(key):06}")
     press(page, "Turn on")
@@ -46,7 +46,7 @@ def test_logging_in_with_a_second_factor(anonymous_page, rest):
 
 def test_a_new_key_works_in_boto3_and_its_requests_show_up(page, store):
     page.goto("/ui/access/")
-    freeze_and_check(page)
+    assert_accessible(page)
     press(page, "Key for a user", "link")
     page.get_by_label("User", exact=True).select_option(label="default/root")
     press(page, "Create access key")
@@ -68,7 +68,7 @@ def test_a_new_key_works_in_boto3_and_its_requests_show_up(page, store):
     wait_for(lambda: page.request.get(failures).text().count("absent-in-") == 2, "both failures")
     for url in (failures, "/ui/"):
         page.goto(url)
-        freeze_and_check(page)
+        assert_accessible(page)
     assert page.evaluate("Object.keys(Chart.instances).length") >= 4
     expect(page.locator(".alert:not(.alert-success)")).to_contain_text("drives share one disk")
     page.goto("/ui/buckets/new-key/traffic/")
@@ -89,7 +89,7 @@ def test_draining_a_drive(page, store, rest):
     confirm(page)
     expect(page.get_by_role("status")).to_contain_text("is removed")
     expect(drive).to_have_count(0)
-    freeze_and_check(page)
+    assert_accessible(page)
 
 
 def test_what_if_is_drawn_on_the_map(page):
@@ -98,13 +98,13 @@ def test_what_if_is_drawn_on_the_map(page):
     press(page, "Simulate failure")
     expect(page.locator("#drive-1")).to_contain_text("Assumed lost")
     expect(page.get_by_text("Every object would stay readable")).to_be_visible()
-    freeze_and_check(page)
+    assert_accessible(page)
 
 
 def test_running_a_scheduled_job_now(page):
     page.goto("/ui/jobs/")
-    freeze_and_check(page)
+    assert_accessible(page)
     press(page, "Schedule", "link")
     press(page.locator("#type-survey"), "Run now")
     expect(page.get_by_role("status")).to_contain_text("Queued: survey")
-    freeze_and_check(page)
+    assert_accessible(page)
