@@ -113,13 +113,16 @@ class _ChosenKeyForm(ApiForm):
         help_text="Optional. Generated if empty.",
         widget=forms.TextInput({"autocomplete": "off"}),
     )
-    # A refused form keeps it, or the next try would get a generated secret.
-    secret_key = forms.CharField(
-        required=False,
-        strip=False,
-        help_text="Optional. At least 8 characters.",
-        widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
+    secret_key = password_field(
+        "Secret key", required=False, help_text="Optional. At least 8 characters."
     )
+
+    def save(self) -> Secrets | None:
+        """A refused form does not repeat the secret, so it asks for it again."""
+        secrets = super().save()
+        if secrets is None and self.data.get("secret_key"):
+            self.add_error("secret_key", "Enter the secret again, or one will be generated.")
+        return secrets
 
 
 class NewTenantForm(_ChosenKeyForm):

@@ -55,3 +55,4 @@ def test_the_dashboard_takes_both_and_never_echoes_a_refused_secret(api, key_id)
     refused = browser.post("/ui/access/keys/new/", form).text
     assert "already an access key" in refused
     assert SECRET.strip() not in refused
+    assert "Enter the secret again" in refused
