@@ -25,6 +25,9 @@ def old_release(tmp_path):
     if archive.returncode:
         pytest.skip("This checkout lacks the history of release 4fc61f5.")
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
+    # That release's settings look for Chart.js in django-unfold, which is no longer installed.
+    (tmp_path / "unfold/static/unfold/js/chart").mkdir(parents=True)
+    (tmp_path / "unfold/__init__.py").touch()
     return tmp_path
 
 
