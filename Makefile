@@ -4,6 +4,7 @@ SHELL := /bin/bash
 VENV := .venv
 PYTHON := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
+ALIASES := $(VENV)/.installed-aliases
 MKDOCS := $(VENV)/docs/bin/python -m mkdocs
 FIND_PYTHON = bash requirements/interpreter.sh
 # Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.
@@ -20,7 +21,7 @@ TESTS ?= tests
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-venv: $(STAMP) ## Create .venv with the dependencies for running and testing
+venv: $(STAMP) $(ALIASES) ## Create .venv with the dependencies for running and testing
 
 $(STAMP): requirements/base.txt requirements/test.txt
 	@python="$$($(FIND_PYTHON))"; \
@@ -32,7 +33,12 @@ $(STAMP): requirements/base.txt requirements/test.txt
 		-r requirements/base.txt -r requirements/test.txt
 	@touch $@
 
-venv-dev: $(VENV)/.installed-dev
+# As in a wheel, the import paths of earlier releases work as soon as Python starts.
+$(ALIASES): objstore_aliases.py requirements/objstore_aliases.pth $(STAMP)
+	@cp $(filter-out $(STAMP),$^) "$$($(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("purelib"))')"
+	@touch $@
+
+venv-dev: venv $(VENV)/.installed-dev
 
 $(VENV)/.installed-dev: $(STAMP) requirements/dev.txt
 	@$(PYTHON) -m pip install --quiet --disable-pip-version-check --prefer-binary -r requirements/dev.txt
@@ -55,7 +61,7 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 	-@$(PYTHON) -m tests.clients.installed s5cmd vault rclone
 	@touch $@
 
-venv-test: $(VENV)/.installed-clients
+venv-test: venv $(VENV)/.installed-clients
 
 test: venv-test ## Run the test suite on real PostgreSQL and Redis
 	@$(COMPILE)
@@ -64,11 +70,11 @@ test: venv-test ## Run the test suite on real PostgreSQL and Redis
 test-quick: venv ## The unit and architecture tests, without start-up, rebuild and clusters
 	@$(COMPILE)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit \
-		--ignore tests/unit/objstore_site --ignore tests/unit/journal/rebuild
+		--ignore tests/objstore_site --ignore tests/storage_nodes/journal/rebuild
 
 test-extended: venv ## What `make test` leaves out: slow whole-store tests, and the manual's examples that need their own store
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/cells tests/manual
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/objstore_features/namespace/cells tests/manual
 
 lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .
@@ -112,13 +118,13 @@ clients: $(VENV)/.installed-clients ## Test real clients, including rclone, rest
 
 conformance: venv ## Run ceph/s3-tests against a temporary store: SUITE=<clone> [ARGS="-k copy"] [FORWARDED=1] [KIT=<another runner>]
 	@[ -n "$(SUITE)" ] || { echo "make conformance SUITE=<clone of ceph/s3-tests> [ARGS=\"-k copy\"]" >&2; exit 2; }
-	$(PYTHON) -m tests.s3.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)" $(if $(FORWARDED),--forwarded)
+	$(PYTHON) -m tests.objstore_api.s3.live.suite "$(SUITE)" "$(KIT)" --arguments="$(ARGS)" $(if $(FORWARDED),--forwarded)
 
 swift-conformance: venv ## Run Swift's functional tests against a temporary store: SUITE=<checkout of openstack/swift> [ARGS="-k Slo"]
 	@[ -f "$(SUITE)/test/functional/tests.py" ] || { echo "make swift-conformance SUITE=<checkout of openstack/swift> [ARGS=\"-k Slo\"]" >&2; exit 2; }
 	$(PYTHON) -m venv $(VENV)/swift-suite
 	$(VENV)/swift-suite/bin/pip install --quiet --disable-pip-version-check --prefer-binary -r "$(SUITE)/requirements.txt" pbr setuptools pytest python-swiftclient boto3
-	$(PYTHON) -m tests.swift.suite $(VENV)/swift-suite/bin/python "$(SUITE)" --arguments="$(ARGS)"
+	$(PYTHON) -m tests.objstore_api.swift.suite $(VENV)/swift-suite/bin/python "$(SUITE)" --arguments="$(ARGS)"
 
 $(VENV)/fuzz/bin/schemathesis: $(STAMP)
 	$(PYTHON) -m venv $(VENV)/fuzz
@@ -126,7 +132,7 @@ $(VENV)/fuzz/bin/schemathesis: $(STAMP)
 	@touch $@
 
 fuzz: $(VENV)/fuzz/bin/schemathesis ## Run schemathesis against the REST API of a temporary store; ARGS="-n 200" tries more
-	$(PYTHON) -m tests.rest.fuzz $< $(ARGS)
+	$(PYTHON) -m tests.objstore_api.rest.fuzz $< $(ARGS)
 
 lock: ## Resolve requirements/*.in afresh and pin the result
 	@bash requirements/lock.sh "$$($(FIND_PYTHON))"

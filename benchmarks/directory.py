@@ -22,7 +22,7 @@ import psycopg
 from benchmarks import processes
 from benchmarks.cells import joined_pair
 from benchmarks.client import Signer, once
-from core.errors import CellUnavailable
+from objstore_core.base.errors import CellUnavailable
 from tests.support.local_store import LocalStore, wait_for
 
 _FILL = """
@@ -52,7 +52,7 @@ class SimulatedCell:
 
     async def pull(self, report: dict[str, Any] | None) -> None:
         async with self._lock:
-            answer = await import_module("objstore_namespace.transport.calls").acall(
+            answer = await import_module("objstore_features.namespace.transport.calls").acall(
                 self._here,
                 self._here.directory,
                 "pull_changes",
@@ -120,7 +120,7 @@ def show_copy_rate(cell: LocalStore) -> None:
 
 async def add_cells(directory: LocalStore, here: Any, cells: list[SimulatedCell]) -> list[Any]:
     """Their servers and tasks, which run for as long as they are referenced."""
-    context = import_module("objstore_namespace.transport.trust").server_context(here)
+    context = import_module("objstore_features.namespace.transport.trust").server_context(here)
     running: list[Any] = []
     with psycopg.connect(directory.database_url, autocommit=True) as connection:
         for cell in cells:
@@ -182,7 +182,7 @@ def main() -> None:
         os.environ |= {"OBJSTORE_HOME": str(east.home), "DATABASE_URL": east.database_url}
         os.environ["DJANGO_SETTINGS_MODULE"] = "objstore_site.settings"
         django.setup()
-        here = import_module("objstore_namespace.membership").require()
+        here = import_module("objstore_features.namespace.membership").require()
         fill(east, options.cells - 2, options.buckets)
         asyncio.run(measure(east, here, options.cells - 2))
         show_copy_rate(west)

@@ -7,7 +7,7 @@ import statistics
 from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.s3 import KIB, MIB, Bench, Cell
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 
 SIZES = {"16 MiB": 16 * MIB, "4 KiB": 4 * KIB}
 DEFAULT = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]}

@@ -21,7 +21,7 @@ from benchmarks import processes
 from benchmarks.client import UNSIGNED, Access, Connection, Fault, Signer, once
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.s3 import MIB, table_row
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import LocalStore
 from tests.support.repository import REPOSITORY
 

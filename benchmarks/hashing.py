@@ -17,11 +17,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import uvloop
 
-from core.hashing.md5 import Md5
-from core.io.malloc import keep_freed_buffers
 from objects.ingest.digests import Hashing
 from objects.ingest.hashed_together import Together
 from objects.values.draft import Draft
+from objstore_core.base.hashing.md5 import Md5
+from objstore_core.base.io.malloc import keep_freed_buffers
 
 BODIES = 32
 PIECE = 256 << 10

@@ -16,8 +16,8 @@ import psycopg
 from benchmarks import processes
 from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
-from core import config
-from tests.s3.accounts import patient_client
+from objstore_core.base import config
+from tests.support.accounts import patient_client
 
 EXPIRED = 20_000
 # Half of the keys are under logs/ and up to 20 days old; the others are up to 100 days old.

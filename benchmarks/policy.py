@@ -6,7 +6,7 @@ import statistics
 
 from benchmarks.by_turns import Asked
 from benchmarks.own_store import own_store, wait_until_idle
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 
 TURNS = 15
 CONDITIONS = (

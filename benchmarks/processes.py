@@ -19,7 +19,7 @@ UNNAMED = "other"
 _ROLES = (
     ("fork-server", re.compile(r"local\.fork_server")),
     ("runner", re.compile(r"objstore_site\.local")),
-    ("select", re.compile(r"-m objstore_select")),
+    ("select", re.compile(r" objects\.select ")),
     ("postgres", re.compile(r"postgres")),
     ("redis", re.compile(r"redis-server")),
     ("node", re.compile(r"storage_nodes\.node|serve node|objstore node")),

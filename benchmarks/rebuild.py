@@ -22,10 +22,10 @@ from uuid import UUID, uuid4
 
 import psycopg
 
-from core import config as configuration
-from journal.format import START, Encoder, JournalHeader
+from objstore_core.base import config as configuration
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.format import START, Encoder, JournalHeader
 from storage_nodes.node.identity import FORMAT, IDENTITY
 
 ROOT = Path(__file__).resolve().parents[1]

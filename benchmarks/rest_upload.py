@@ -9,7 +9,7 @@ from pathlib import Path
 
 from benchmarks import processes
 from benchmarks.own_store import own_store, wait_until_idle
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 
 MIB = 1 << 20
 

@@ -24,7 +24,7 @@ from pathlib import Path
 
 from benchmarks import processes
 from benchmarks.client import UNSIGNED, Access, Connection, Expected, Fault, Signer, once
-from core import clock
+from objstore_core.base import clock
 
 KIB, MIB = 1 << 10, 1 << 20
 TAG_SIZE = 16

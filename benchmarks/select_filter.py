@@ -14,7 +14,7 @@ from benchmarks.client import Access
 from benchmarks.figures import ratio
 from benchmarks.own_store import own_store, wait_until_idle
 from benchmarks.peers import PEERS
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.select import select_bytes
 
 BUCKET = "select"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 
 INTELLIGENT_TIERING = "INTELLIGENT_TIERING"
 # From hot to cold.

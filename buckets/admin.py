@@ -1,11 +1,13 @@
-"""Buckets and their documents in Django admin. `dashboard.admin_site` adds the forms."""
+"""Buckets and their documents in Django admin. `objstore_api.dashboard.admin_site` adds the
+forms.
+"""
 
 from __future__ import annotations
 
 from django.contrib import admin
 
 from buckets.models import AccessLevel, AccountMetadata, Bucket, BucketDocument, TempUrlKey
-from objstore_django.admin_base import ReadOnlyAdmin
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
 

@@ -14,11 +14,11 @@ from django.db.models import Q
 from buckets.configuration.acl import MAX_GRANTS
 from buckets.configuration.container import MAX_NAME_BYTES, Grantees, check_metadata
 from buckets.models import AccountMetadata, TempUrlKey
-from core import crypto
-from core.errors import InvalidArgument
-from core.names import is_bucket_name, random_hex
-from tenants.models import AccessKey, AccountUser, Tenant
-from tenants.principal import Caller
+from objstore_core.base import crypto
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import is_bucket_name, random_hex
+from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
+from objstore_core.tenants.principal import Caller
 
 # The metadata names of the two keys, by slot.
 TEMP_URL_KEYS = {"temp-url-key": 1, "temp-url-key-2": 2}

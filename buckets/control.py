@@ -29,9 +29,9 @@ from buckets.models import (
     BucketDocument,
 )
 from buckets.values import BucketEntry, BucketView
-from core import clock
-from core.config import config
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
@@ -40,14 +40,14 @@ from core.errors import (
     NoSuchBucket,
     TooManyBuckets,
 )
-from core.names import check_bucket_name, random_hex
-from jobs.catalogue import DEFAULT_POLICY
-from jobs.enqueue import enqueue
-from kms import control as kms
+from objstore_core.base.names import check_bucket_name, random_hex
+from objstore_core.jobs.catalogue import DEFAULT_POLICY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.kms import control as kms
+from objstore_core.tenants import audit, limits
+from objstore_core.tenants.models import Tenant
 from storage_nodes.cluster import default_policy, groups
 from storage_nodes.policy import for_drive_count, policy
-from tenants import audit, limits
-from tenants.models import Tenant
 
 # In place of a storage policy: the bucket follows the store's default.
 FOLLOW_DEFAULT = "default"

@@ -16,13 +16,15 @@ from django.db.models import Exists, OuterRef
 
 from buckets import control
 from buckets.models import Bucket
-from core import clock
-from core.config import config
-from core.errors import InvalidArgument, InvalidRequest
-from core.wording import counted
-from jobs.catalogue import DEFAULT_POLICY
-from jobs.enqueue import enqueue
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import DEFAULT_POLICY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import Audit
 from storage_nodes.cluster import default_policy as stored
 from storage_nodes.cluster import groups, policy_record
 from storage_nodes.cluster.inventory import DriveView
@@ -30,8 +32,6 @@ from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.policy_choice import best_for, protection
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import DEFAULT_GROUP, StoragePolicy, policy
-from tenants import audit
-from tenants.models import Audit
 
 AUTO = "auto"
 # The audit trail's name for changes that nobody asked for.

@@ -9,8 +9,8 @@ from django.conf import settings
 from django.db.models import Exists, OuterRef, QuerySet
 
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
-from core.errors import ServiceUnavailable
-from objstore_django import statements
+from objstore_core.base.errors import ServiceUnavailable
+from objstore_core.django_helpers import statements
 
 # The kind of the document that holds the role. A bucket without one is an ordinary, writable home.
 ROLE = "cell_role"

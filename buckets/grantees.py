@@ -9,8 +9,8 @@ from uuid import UUID
 from buckets.configuration.acl import GROUPS, Acl, Grant, check_permissions
 from buckets.configuration.document import is_xml_text
 from buckets.values import BucketView
-from core.errors import InvalidArgument, UnresolvableGrantByEmailAddress
-from tenants.models import Tenant
+from objstore_core.base.errors import InvalidArgument, UnresolvableGrantByEmailAddress
+from objstore_core.tenants.models import Tenant
 
 _LOOKUPS = {"id": "canonical_id", "email": "email__iexact", "tenant": "name"}
 

@@ -10,9 +10,9 @@ from django.dispatch import receiver
 
 from buckets.configuration.access import BucketPolicy
 from buckets.models import BucketDocument
-from core.errors import MalformedPolicy
-from tenants import audit
-from tenants.iam import principals
+from objstore_core.base.errors import MalformedPolicy
+from objstore_core.tenants import audit
+from objstore_core.tenants.iam import principals
 
 
 def check(bucket_id: UUID, policy: BucketPolicy, *, may_be_unknown: bool = False) -> None:

@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from buckets.configuration.lifecycle import LifecycleConfiguration
-from core.errors import InvalidArgument, InvalidStorageClass
+from objstore_core.base.errors import InvalidArgument, InvalidStorageClass
 
 STANDARD = "STANDARD"
 CLASS_NAME = re.compile(r"[A-Z][A-Z0-9_-]{0,63}")

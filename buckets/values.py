@@ -18,7 +18,7 @@ from buckets.storage_classes import (
     ClassView,
     with_built_in,
 )
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster.groups import RESERVED_FOR_OTHERS
 from storage_nodes.policy import DEFAULT_GROUP, policy
 

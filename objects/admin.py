@@ -22,8 +22,8 @@ from objects.models import (
     Usage,
     Version,
 )
-from objstore_django.admin_base import ReadOnlyAdmin
-from objstore_django.admin_lists import LongList
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_core.django_helpers.admin_lists import LongList
 
 
 class _LongList(LongList):

@@ -10,9 +10,9 @@ import threading
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from core.config import config
-from core.io import bridge
 from objects.store import Store
+from objstore_core.base.config import config
+from objstore_core.base.io import bridge
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -23,7 +23,9 @@ _stores: dict[int, Store] = {}
 
 
 def store() -> Store:
-    """This process's store, opened on first use. It lives on the loop of `core.io.bridge`."""
+    """This process's store, opened on first use. It lives on the loop of
+    `objstore_core.base.io.bridge`.
+    """
     with _lock:
         if os.getpid() not in _stores:
             _stores[os.getpid()] = bridge.run(Store.open(config()))

@@ -12,7 +12,7 @@ from django.db.models import Q
 from django.db.models.functions import Coalesce, Now
 
 from buckets.models import Bucket, StorageClass
-from core.names import new_id
+from objstore_core.base.names import new_id
 
 
 class Version(models.Model):

@@ -24,11 +24,11 @@ from django.utils.module_loading import import_string
 from redis.exceptions import RedisError
 
 from buckets.values import BucketView
-from core import clock, request_context
-from core.errors import StoreError
-from core.observability import metrics
-from core.settings.redis_url import RedisAddress
 from objects.metadata.found import VersionView
+from objstore_core.base import clock, request_context
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.base.settings.redis_url import RedisAddress
 
 if TYPE_CHECKING:
     from redis.asyncio import Redis

@@ -18,12 +18,12 @@ import psycopg
 from buckets.access_levels import ARCHIVE, ARCHIVE_TIERS, INTELLIGENT_TIERING, MIN_SIZE_BYTES
 from buckets.configuration.intelligent_tiering import MIN_DAYS, ArchiveRules
 from buckets.values import BucketView
-from core import clock
-from core.db.pools import MISC, Lanes
-from core.errors import StoreError
-from core.observability import metrics
 from objects.metadata.found import VersionView
 from objects.values import read_days
+from objstore_core.base import clock
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger(__name__)
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 import asyncio
 from uuid import UUID
 
-from core.io.streams import SMALL
-from core.observability import metrics
+from objstore_core.base.io.streams import SMALL
+from objstore_core.base.observability import metrics
 
 TURN_S = 15.0
 # What a body of no length takes: its object, its number and their place in a dictionary.

@@ -16,11 +16,6 @@ from typing import Any, ParamSpec, TypeVar
 
 from django.db import InterfaceError, OperationalError, close_old_connections
 
-from core.config import Config
-from core.db.pools import Lanes
-from core.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
-from core.io import progress
-from kms.keyring import Keyring
 from objects.access_logs.buffer import LogBuffer
 from objects.ingest.intake import Intake
 from objects.metadata.commits import Commits, Outcome, Row
@@ -32,9 +27,14 @@ from objects.read_events import ReadEvents
 from objects.read_tracker import ReadTracker
 from objects.recent import Recent
 from objects.segments import Segments
-from objstore_select.pool import WorkerPool
+from objects.select.pool import WorkerPool
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
+from objstore_core.base.io import progress
+from objstore_core.kms.keyring import Keyring
+from objstore_core.tenants.keyring import keyring
 from storage_nodes.segments import Segments as DriveSegments
-from tenants.keyring import keyring
 
 P = ParamSpec("P")
 T = TypeVar("T")

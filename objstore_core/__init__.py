@@ -1,1 +1,5 @@
-"""Keeps a user's packages from replacing ours, many of which have common names such as `core`."""
+"""What every layer uses: settings, errors, jobs, tenants and encryption keys."""
+
+import objstore_aliases
+
+objstore_aliases.install()

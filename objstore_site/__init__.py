@@ -1,7 +1,5 @@
-"""The roof: settings, entry points, the Celery application, checks, the local cluster. Decides
-nothing.
-"""
+"""Settings, entry points, and running hosts and clusters: start-up, failover, recovery and keys."""
 
-from objstore_imports.isolation import pin_packages
+from objstore_core.base.isolation import pin_packages
 
 pin_packages()

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from core.config import Database
-from core.db import conninfo
+from objstore_core.base.config import Database
+from objstore_core.base.db import conninfo
 
 _NO_SERVER = "postgresql:///objstore?host=/nonexistent"
 # A process that freezes within a transaction holds up the journal for everybody. Commands and jobs
@@ -30,7 +30,9 @@ def django_database(database: Database) -> dict[str, Any]:
         name: str(parts.pop(ours)) for ours, name in _DJANGO_NAMES.items() if ours in parts
     }
     return {
-        "ENGINE": "objstore_django.postgresql" if may_move else "django.db.backends.postgresql",
+        "ENGINE": "objstore_core.django_helpers.postgresql"
+        if may_move
+        else "django.db.backends.postgresql",
         **entry,
         "CONN_MAX_AGE": None,
         "CONN_HEALTH_CHECKS": True,

@@ -14,7 +14,7 @@ from django.contrib.auth.models import Group, User
 from django.db import transaction
 from django.http import HttpRequest
 
-from objstore_django.admin_base import StoreAdmin
+from objstore_core.django_helpers.admin_base import StoreAdmin
 
 admin.site.unregister([User, Group])
 

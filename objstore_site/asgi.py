@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django.core.asgi import get_asgi_application
 
-from core.config import config, default_environment
-from core.proxies import behind_proxies
+from objstore_core.base.config import config, default_environment
+from objstore_core.base.proxies import behind_proxies
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
 application = behind_proxies(get_asgi_application(), config().proxy.trusted, strip_headers=True)

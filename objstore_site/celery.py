@@ -10,9 +10,9 @@ from celery import Celery
 from celery.signals import setup_logging
 from kombu import Queue
 
-from core.config import config, default_environment
-from core.observability import logs
-from jobs.catalogue import FAMILIES
+from objstore_core.base.config import config, default_environment
+from objstore_core.base.observability import logs
+from objstore_core.jobs.catalogue import FAMILIES
 from objstore_site.running import reach_running_store
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")

@@ -6,7 +6,7 @@ from typing import Any
 
 from django.core.checks import CheckMessage, Error, register
 
-from jobs.catalogue import FAMILIES
+from objstore_core.jobs.catalogue import FAMILIES
 from workers.runtime.registry import handler_of
 
 

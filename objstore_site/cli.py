@@ -6,9 +6,9 @@ import argparse
 import importlib
 import sys
 
-from core.config import environment
-from core.settings.flags import settings_parser
-from core.version import VERSION
+from objstore_core.base.config import environment
+from objstore_core.base.settings.flags import settings_parser
+from objstore_core.base.version import VERSION
 from objstore_site.command_line import catalogue
 
 

@@ -10,14 +10,14 @@ from django.apps import apps
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 from django.db.utils import OperationalError
 
-from core.config import config, default_environment
-from core.errors import ConfigurationError
-from core.request_context import acting_as
-from core.settings.flags import consume_flags
-from objstore_django.commands import command_context
-from objstore_site.backups import last_run
+from objstore_core.base.config import config, default_environment
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.request_context import acting_as
+from objstore_core.base.settings.flags import consume_flags
+from objstore_core.django_helpers.commands import command_context
 from objstore_site.command_line import catalogue, guard
 from objstore_site.hosts import membership
+from objstore_site.recovery import last_run
 from objstore_site.running import reach_running_store
 
 # What needs no database.

@@ -13,9 +13,9 @@ import json
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from core import config as configuration
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
 
 # Longer than a failover takes, and shorter than a request may stall.
 FAILOVER_WAIT_S = 20
@@ -100,7 +100,7 @@ def _servers_of_other_hosts(current: configuration.Config) -> Servers | None:
     if not (current.home / "keys" / "members.json").exists():
         return None
     # By name: only hosts of a cluster need what it loads.
-    urls = importlib.import_module("objstore_site.ha.urls")
+    urls = importlib.import_module("objstore_site.failover.urls")
     found: Servers | None = urls.without_runner(current)
     return found
 

@@ -18,11 +18,11 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from core.config import config, default_environment, environment
-from core.errors import ConfigurationError
-from core.observability import logs
-from core.settings.flags import consume_flags, settings_parser
-from objstore_imports.isolation import python_command
+from objstore_core.base.config import config, default_environment, environment
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.isolation import python_command
+from objstore_core.base.observability import logs
+from objstore_core.base.settings.flags import consume_flags, settings_parser
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
 from objstore_site.local.drives import node_drives, remembered_drives

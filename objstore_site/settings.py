@@ -1,4 +1,4 @@
-"""Django's names for what `core.config` says. No value is decided here."""
+"""Django's names for what `objstore_core.base.config` says. No value is decided here."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import secrets
 from datetime import timedelta
 from pathlib import Path
 
-from core.config import config
-from core.settings.redis_url import RedisAddress
+from objstore_core.base.config import config
+from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site.addresses import django_database
 
 _config = config()
@@ -40,34 +40,34 @@ INSTALLED_APPS = [
     "django_htmx",
     "lucide",
     "objstore_site",
-    "dashboard",
-    "jobs",
-    "tenants",
+    "objstore_api.dashboard",
+    "objstore_core.jobs",
+    "objstore_core.tenants",
     "storage_nodes",
-    "kms",
-    "objstore_namespace",  # before buckets, whose command it extends
+    "objstore_core.kms",
+    "objstore_features.namespace",  # before buckets, whose command it extends
     "buckets",
     "objects",
-    "journal",
-    "activity",
-    "objstore_cdn",
-    "objstore_events",
-    "objstore_inventory",
-    "replication",
-    "objstore_backup",
+    "storage_nodes.journal",
+    "objstore_features.activity",
+    "objstore_features.cdn",
+    "objstore_features.events",
+    "objstore_features.inventory",
+    "objstore_features.replication",
+    "objstore_features.backup",
     "workers",
 ]
 
-POSTGRES_INSTALLATION = "objstore_site.backups.installation.LocalInstallation"
-CLUSTER_MEMBERS = "objstore_site.ha.overview.current"
-QUEUE_READ_EVENTS = "objstore_events.reads.queue"
-NAMESPACE_DIRECTORY = "objstore_namespace.directory.claims"
-NAMESPACE_OBJECTS = "objstore_namespace.remote_objects"
-COMMAND_RUNNER = "objstore_namespace.commands.run"
+POSTGRES_INSTALLATION = "objstore_site.recovery.installation.LocalInstallation"
+CLUSTER_MEMBERS = "objstore_site.failover.overview.current"
+QUEUE_READ_EVENTS = "objstore_features.events.reads.queue"
+NAMESPACE_DIRECTORY = "objstore_features.namespace.directory.claims"
+NAMESPACE_OBJECTS = "objstore_features.namespace.remote_objects"
+COMMAND_RUNNER = "objstore_features.namespace.commands.run"
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
-    "dashboard.middleware.SecurityHeaders",
+    "objstore_api.dashboard.middleware.SecurityHeaders",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "objstore_site.console.cells.Routing",
     "django.middleware.common.CommonMiddleware",
@@ -94,7 +94,7 @@ TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
         # First, because it overrides templates of the admin and the API reference.
-        "DIRS": [BASE_DIR / "dashboard" / "templates"],
+        "DIRS": [BASE_DIR / "objstore_api" / "dashboard" / "templates"],
         "APP_DIRS": True,
         "OPTIONS": {
             "context_processors": [
@@ -154,7 +154,7 @@ X_FRAME_OPTIONS = "DENY"
 REST_FRAMEWORK = {
     "DEFAULT_AUTHENTICATION_CLASSES": ["rest_framework.authentication.SessionAuthentication"],
     "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAdminUser"],
-    "DEFAULT_SCHEMA_CLASS": "rest.openapi.Schema",
+    "DEFAULT_SCHEMA_CLASS": "objstore_api.rest.openapi.Schema",
 }
 SPECTACULAR_SETTINGS = {
     "TITLE": "objstore REST API",
@@ -169,8 +169,8 @@ SPECTACULAR_SETTINGS = {
     "POSTPROCESSING_HOOKS": [],
 }
 
-# Logging is set up by each entry point (core.observability.logs), JSON on standard error; Django
-# adds nothing.
+# Logging is set up by each entry point (objstore_core.base.observability.logs), JSON on standard
+# error; Django adds nothing.
 LOGGING_CONFIG = None
 
 # Celery carries job ids; the row decides. See jobs/ for what a delivery means.

@@ -6,10 +6,10 @@ import importlib
 
 import django
 
-from core.config import default_environment
+from objstore_core.base.config import default_environment
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
 django.setup()
 
 # By name, because models cannot be imported before the registry is filled.
-app = importlib.import_module("objstore_swift.application").app
+app = importlib.import_module("objstore_api.swift.application").app

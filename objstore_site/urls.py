@@ -6,9 +6,9 @@ from django.contrib.staticfiles.views import serve as serve_static
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from dashboard.admin_site import iam, tiers  # noqa: F401  they register their pages
-from dashboard.admin_site.site import site
-from objstore_graphql.view import GraphqlView
+from objstore_api.dashboard.admin_site import iam, tiers  # noqa: F401  they register their pages
+from objstore_api.dashboard.admin_site.site import site
+from objstore_api.graphql.view import GraphqlView
 
 site.site_header = "objstore"
 site.site_title = "objstore"
@@ -16,10 +16,10 @@ site.index_title = "Administration"
 
 urlpatterns = [
     path("", RedirectView.as_view(url="/ui/")),
-    path("ui/", include("dashboard.urls")),
+    path("ui/", include("objstore_api.dashboard.urls")),
     path("admin/", site.urls),
     re_path(r"^graphql/?$", GraphqlView.as_view(), name="graphql"),
-    path("", include("rest.urls")),
+    path("", include("objstore_api.rest.urls")),
     # The admin's few style sheets; small enough not to deserve a server of their own.
     re_path(r"^static/(?P<path>.*)$", serve_static, {"insecure": True}),
 ]

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.core.wsgi import get_wsgi_application
 
-from core.config import default_environment
+from objstore_core.base.config import default_environment
 from objstore_site.console.peers import apply_trusted_proxies
 from objstore_site.console.questions import limit_statements
 

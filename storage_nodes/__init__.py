@@ -1,5 +1,5 @@
 """Segments and shards on drives: placement, coding, shard stores, nodes and their health."""
 
-from objstore_imports.isolation import pin_packages
+from objstore_core.base.isolation import pin_packages
 
 pin_packages()

@@ -11,10 +11,10 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from core.errors import InvalidArgument, InvalidRequest
-from core.wording import counted
-from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from objstore_django.admin_lists import KnownValues, LongList
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from objstore_core.django_helpers.admin_lists import KnownValues, LongList
 from storage_nodes.cluster import draining, groups
 from storage_nodes.maintenance import checks
 from storage_nodes.models import (

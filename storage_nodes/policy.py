@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Literal
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 
 Layout = Literal["replicated", "coded"]
 Ack = Literal["fast", "strict"]

@@ -44,7 +44,7 @@ _NOTICED = """
 
 
 class Lanes(Protocol):
-    """What is needed of `core.db.pools.Lanes`."""
+    """What is needed of `objstore_core.base.db.pools.Lanes`."""
 
     async def fetch(
         self, role: str, sql: str, params: Any = None, *, writes: bool | None = None

@@ -15,11 +15,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Literal
 from uuid import UUID
 
-from core.config import NEVER, Config
-from core.db.pools import Lanes
-from core.errors import InvalidArgument
-from core.io.malloc import keep_freed_buffers
-from core.names import new_id
+from objstore_core.base.config import NEVER, Config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.io.malloc import keep_freed_buffers
+from objstore_core.base.names import new_id
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.fleet import Avoided, Fleet
 from storage_nodes.cluster.inventory import Inventory

@@ -20,6 +20,7 @@ from django.conf import settings
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
 
 from tests.support import scheduling, session
+from tests.support.fixtures import disarmed, operator  # noqa: F401
 
 hypothesis.settings.register_profile(
     "house", derandomize=True, deadline=None, print_blob=True, database=None

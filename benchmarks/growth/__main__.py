@@ -18,7 +18,7 @@ import django
 
 from benchmarks.growth.store import FilledStore
 from benchmarks.s3 import table_row
-from core import config
+from objstore_core.base import config
 
 STEPS = ("routine", "backup", "snapshot", "rebuild")
 _COLUMNS = ["work", "versions", "CPU-seconds", "pages", "Python MiB", "PostgreSQL MiB"]

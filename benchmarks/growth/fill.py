@@ -9,10 +9,10 @@ from uuid import UUID
 import psycopg
 
 from benchmarks.search import MATCHES
-from journal.rebuild.bulk_load import without_indexes
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.shard_file import HEADER_SIZE, ShardFooter, ShardHeader
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.rebuild.bulk_load import without_indexes
 
 Database = psycopg.Connection[tuple[Any, ...]]
 

@@ -13,7 +13,7 @@ import psutil
 import psycopg
 
 from benchmarks import processes
-from core.config import config
+from objstore_core.base.config import config
 
 _SAMPLE_EVERY_S = 0.25
 _STATEMENTS = """

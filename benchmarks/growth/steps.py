@@ -16,17 +16,25 @@ from django.test import Client
 from benchmarks import search
 from benchmarks.growth.fill import BUCKET
 from benchmarks.growth.meter import Cost, measure
-from core.config import config
-from core.db.pools import Lanes
-from core.io import bridge
-from jobs.catalogue import BACKUP, BACKUP_WAL, FAMILIES, INDEXES, LIFECYCLE, SURVEY, Family
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from journal.rebuild.rebuilding import rebuild as rebuild_database
-from objstore_backup import base_backup
-from objstore_events.recovery import restore_queue
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.io import bridge
+from objstore_core.jobs.catalogue import (
+    BACKUP,
+    BACKUP_WAL,
+    FAMILIES,
+    INDEXES,
+    LIFECYCLE,
+    SURVEY,
+    Family,
+)
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_features.backup import base_backup
+from objstore_features.events.recovery import restore_queue
 from objstore_site.management.commands.rebuild import home_drives
 from storage_nodes.cluster.health import Health
+from storage_nodes.journal.rebuild.rebuilding import rebuild as rebuild_database
 from storage_nodes.node import keyfile
 from workers.handlers.journaling import journal
 from workers.helpers.storage import storage

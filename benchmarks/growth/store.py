@@ -13,11 +13,11 @@ from pathlib import Path
 import psycopg
 
 from benchmarks.growth import fill
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres
 from storage_nodes.node import keyfile
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import LocalStore, wait_for
 
 _ONE_PROCESS = {"autovacuum": "off", "max_parallel_maintenance_workers": "0"}

@@ -7,9 +7,9 @@ from dataclasses import asdict, dataclass, field
 from typing import Self
 
 from buckets.configuration.document import Document
-from core.errors import InvalidArgument
-from tenants.policy.parser import parse_bucket_policy
-from tenants.policy.statements import Policy
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.policy.parser import parse_bucket_policy
+from objstore_core.tenants.policy.statements import Policy
 
 ENFORCED = "BucketOwnerEnforced"
 PREFERRED = "BucketOwnerPreferred"

@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 from buckets.configuration.document import Document, is_xml_text
-from core.errors import InvalidArgument, InvalidTargetBucketForLogging
-from core.names import is_bucket_name
+from objstore_core.base.errors import InvalidArgument, InvalidTargetBucketForLogging
+from objstore_core.base.names import is_bucket_name
 
 DATE_SOURCES = ("EventTime", "DeliveryTime")
 # Leaves room in a key for the partitions and the file's name.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, Self
 
 from buckets.configuration.document import Document
-from core.errors import InvalidArgument, MalformedACLError
+from objstore_core.base.errors import InvalidArgument, MalformedACLError
 
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 AUTHENTICATED_USERS = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"

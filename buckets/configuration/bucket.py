@@ -19,12 +19,12 @@ from buckets.configuration.document import Document
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.notifications import Notifications
 from buckets.storage_classes import BUILT_IN, Classes, check_transitions
-from core.errors import (
+from objstore_core.base.errors import (
     AccessControlListNotSupported,
     AccessDenied,
     InvalidBucketAclWithObjectOwnership,
 )
-from tenants.policy.statements import Policy
+from objstore_core.tenants.policy.statements import Policy
 
 D = TypeVar("D", bound=Document)
 

@@ -8,8 +8,8 @@ from typing import Self
 from urllib.parse import urlsplit
 
 from buckets.configuration.document import Document
-from core.errors import InvalidArgument
-from tenants.principal import Caller
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.principal import Caller
 
 MAX_NAME_BYTES = 256
 MAX_META_COUNT = 90

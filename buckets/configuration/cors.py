@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 from buckets.configuration.document import Document
-from core.errors import InvalidRequest
+from objstore_core.base.errors import InvalidRequest
 
 METHODS = ("GET", "PUT", "POST", "DELETE", "HEAD")
 MAX_RULES = 100

@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 from buckets.configuration.document import Document
-from core.errors import InvalidArgument
-from kms.names import name_of
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.kms.names import name_of
 
 SSE_S3 = "AES256"
 SSE_KMS = "aws:kms"

@@ -11,7 +11,7 @@ from typing import Self
 from buckets.access_levels import ARCHIVE, DEEP_ARCHIVE
 from buckets.configuration.document import Document, is_xml_text
 from buckets.configuration.tags import tag_dict
-from core.errors import InvalidArgument, TooManyConfigurations
+from objstore_core.base.errors import InvalidArgument, TooManyConfigurations
 
 MAX_RULES = 1000
 MAX_TAGS = 10

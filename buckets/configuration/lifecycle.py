@@ -12,8 +12,8 @@ from uuid import uuid4
 
 from buckets.configuration.document import Document, is_xml_text
 from buckets.configuration.tags import tag_dict
-from core.errors import InvalidArgument, InvalidRequest
-from core.names import MAX_KEY_BYTES
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.names import MAX_KEY_BYTES
 
 MAX_RULES = 1000
 MAX_DAYS = 365_000

@@ -11,7 +11,7 @@ from urllib.parse import unquote_plus
 from uuid import uuid4
 
 from buckets.configuration.document import Document, is_xml_text
-from core.errors import InvalidArgument, OperationNotImplemented
+from objstore_core.base.errors import InvalidArgument, OperationNotImplemented
 
 MAX_RULES = 100
 EVENTS = (
@@ -120,7 +120,7 @@ def _spellings(text: str) -> tuple[str, str]:
 
 @dataclass(frozen=True)
 class Notifications(Document):
-    """Save it with `objstore_events.targets.configure`, which checks and completes it."""
+    """Save it with `objstore_features.events.targets.configure`, which checks and completes it."""
 
     KIND = "notification"
 

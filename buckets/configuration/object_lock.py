@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Self
 
 from buckets.configuration.document import Document
-from core.errors import InvalidArgument, InvalidRetentionPeriod
+from objstore_core.base.errors import InvalidArgument, InvalidRetentionPeriod
 
 GOVERNANCE = "GOVERNANCE"
 COMPLIANCE = "COMPLIANCE"

@@ -11,9 +11,9 @@ from uuid import uuid4
 
 from buckets.configuration.document import Document, is_xml_text
 from buckets.configuration.tags import tag_dict
-from core.errors import InvalidArgument, InvalidRequest
-from core.names import is_bucket_name
-from tenants.delegation import Delegation
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.names import is_bucket_name
+from objstore_core.tenants.delegation import Delegation
 
 PENDING, COMPLETED, FAILED, REPLICA = "PENDING", "COMPLETED", "FAILED", "REPLICA"
 MAX_RULES = 1000
@@ -103,7 +103,9 @@ class ReplicationRule:
 
 @dataclass(frozen=True)
 class ReplicationConfiguration(Document):
-    """Save it with `replication.rules.put`, which checks the destinations and sets `run_as`."""
+    """Save it with `objstore_features.replication.configuration.rules.put`, which checks the
+    destinations and sets `run_as`.
+    """
 
     KIND = "replication"
 

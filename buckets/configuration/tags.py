@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from buckets.configuration.document import Document, is_xml_text
-from core.errors import BadRequest, InvalidTag
+from objstore_core.base.errors import BadRequest, InvalidTag
 
 MAX_BUCKET_TAGS = 50
 MAX_KEY_LENGTH = 128

@@ -9,8 +9,8 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 from buckets.configuration.document import Document, is_xml_text
-from core.errors import InvalidArgument
-from core.names import MAX_KEY_BYTES
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import MAX_KEY_BYTES
 
 MAX_RULES = 50
 PROTOCOLS = ("http", "https")

@@ -14,8 +14,8 @@ from buckets.configuration.encryption import SSE_KMS, SSE_S3, BucketEncryption
 from buckets.configuration.object_lock import MODES, DefaultRetention
 from buckets.models import ENABLED
 from buckets.values import BucketView
-from core.errors import StoreError
-from objstore_django.commands import ACTOR, Options
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers.commands import ACTOR, Options
 
 OPTIONS = ("encryption", "kms_key", "object_lock", "default_retention")
 

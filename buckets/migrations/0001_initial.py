@@ -6,7 +6,7 @@ import django.db.models.deletion
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 SQL = Path(__file__).parent.parent / "sql"
 
@@ -26,7 +26,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("name", models.TextField(db_collation="C", unique=True)),

@@ -4,7 +4,7 @@ import django.db.models.deletion
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 
 class Migration(migrations.Migration):
@@ -42,7 +42,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("slot", models.SmallIntegerField()),

@@ -5,13 +5,19 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from buckets.values import BucketView
-from core.errors import AccessDenied, MethodNotAllowed, NoSuchKey, NoSuchVersion, StoreError
 from objects.access import authorization
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found, VersionView
 from objects.store import Store
 from objects.values.conditions import told_date
+from objstore_core.base.errors import (
+    AccessDenied,
+    MethodNotAllowed,
+    NoSuchKey,
+    NoSuchVersion,
+    StoreError,
+)
 
 _METHODS = {"Head": "HEAD", "Put": "PUT", "Delete": "DELETE", "Restore": "POST"}
 

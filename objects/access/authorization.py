@@ -12,18 +12,6 @@ from functools import partial
 from time import monotonic
 
 from buckets.configuration.acl import Acl
-from core import clock
-from core.errors import (
-    AccessDenied,
-    AccountProblem,
-    ExpiredToken,
-    InvalidAccessKeyId,
-    NoSuchBucket,
-    NoSuchKey,
-    NoSuchVersion,
-    StoreError,
-)
-from core.names import check_key
 from objects.access import grantee_emails
 from objects.access.evaluator import allows_everything, evaluate
 from objects.access.operations import OPERATIONS, Operation
@@ -34,8 +22,20 @@ from objects.metadata.found import Found, Question
 from objects.store import Store
 from objects.values import wire
 from objects.values.client import Client
-from tenants.policy import purposes
-from tenants.principal import SYSTEM, Caller
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    AccessDenied,
+    AccountProblem,
+    ExpiredToken,
+    InvalidAccessKeyId,
+    NoSuchBucket,
+    NoSuchKey,
+    NoSuchVersion,
+    StoreError,
+)
+from objstore_core.base.names import check_key
+from objstore_core.tenants.policy import purposes
+from objstore_core.tenants.principal import SYSTEM, Caller
 
 Check = Callable[[Found], None]
 
@@ -121,8 +121,8 @@ async def look_up(
 ) -> Found:
     """Find the caller, the bucket and, given a key, its version. Checks no action yet.
 
-    `credential` is the id of a credential that the API has authenticated (`tenants.principal`),
-    `SYSTEM.key_id`, or None for an anonymous request.
+    `credential` is the id of a credential that the API has authenticated
+    (`objstore_core.tenants.principal`), `SYSTEM.key_id`, or None for an anonymous request.
     """
     is_system = credential == SYSTEM.key_id
     checked = None if is_system else credential

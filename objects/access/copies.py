@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from core.errors import AccessDenied, InvalidRequest, NoSuchKey, NoSuchVersion
 from objects.access import authorization
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found, VersionView
 from objects.values.draft import Draft
-from tenants.policy import purposes
+from objstore_core.base.errors import AccessDenied, InvalidRequest, NoSuchKey, NoSuchVersion
+from objstore_core.tenants.policy import purposes
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

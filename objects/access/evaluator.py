@@ -12,8 +12,8 @@ from buckets.values import BucketView
 from objects.access.ownership import foreign_owner
 from objects.access.request import AccessRequest
 from objects.metadata.found import Found
-from tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
-from tenants.principal import SYSTEM, Caller
+from objstore_core.tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
+from objstore_core.tenants.principal import SYSTEM, Caller
 
 ROOT = Decision(True, "The caller is the root user of the owning tenant.", "owner")
 BY_SYSTEM = Decision(True, "The system is not restricted.", "owner")

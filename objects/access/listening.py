@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from core.errors import AccessDenied
 from objects.access import authorization
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
@@ -10,6 +9,7 @@ from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
 from objects.access.requester import Requester
 from objects.metadata.found import Found
+from objstore_core.base.errors import AccessDenied
 
 # No such action exists, so only a pattern such as `s3:*` or `s3:List*` can allow it.
 _UNNAMED_ACTION = "s3:ListUnnamed"

@@ -8,7 +8,7 @@ from buckets.configuration.access import ENFORCED, PREFERRED
 from buckets.configuration.acl import PRIVATE, Acl
 from buckets.values import BucketView
 from objects.metadata.found import Found, VersionView
-from tenants.principal import SYSTEM
+from objstore_core.tenants.principal import SYSTEM
 
 
 def writer_of(found: Found) -> UUID | None:

@@ -19,16 +19,16 @@ from buckets.configuration.encryption import SSE_KMS
 from buckets.configuration.tags import BucketTags
 from buckets.storage_classes import STANDARD
 from buckets.values import BucketView
-from core import clock
-from core.config import config
-from kms.names import DEFAULT_KEY, name_of
 from objects.encryption import data_keys
 from objects.metadata.queries import Upload
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, tags_of
 from objects.values.envelope import SSE_C, EncryptionRequest
 from objects.values.lock_state import UNLOCKED, Lock, format_date
-from tenants.policy.grantees import Grantees, normalize
-from tenants.policy.patterns import Implied, Inherited
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.kms.names import DEFAULT_KEY, name_of
+from objstore_core.tenants.policy.grantees import Grantees, normalize
+from objstore_core.tenants.policy.patterns import Implied, Inherited
 
 if TYPE_CHECKING:
     from objects.access.request import AccessRequest
@@ -69,7 +69,7 @@ class Parameters:
     object_lock: bool = False
     changes_version_limits: bool = False
     inventory_fields: Sequence[str] = ()
-    purpose: str | None = None  # see `tenants.policy.purposes`
+    purpose: str | None = None  # see `objstore_core.tenants.policy.purposes`
 
     @classmethod
     def of_draft(cls, draft: Draft) -> Parameters:

@@ -7,17 +7,17 @@ from dataclasses import dataclass
 
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
-from core import clock
-from core.config import config
 from objects.access.operations import EXISTING, Operation
 from objects.access.parameters import NO_PARAMETERS, VALUES, Parameters
 from objects.metadata.found import VersionView
 from objects.values.client import Client
-from tenants.policy import purposes
-from tenants.policy.parser import ARN_PREFIX
-from tenants.policy.patterns import Undecided
-from tenants.policy.tags import tag_values
-from tenants.principal import Caller
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.tenants.policy import purposes
+from objstore_core.tenants.policy.parser import ARN_PREFIX
+from objstore_core.tenants.policy.patterns import Undecided
+from objstore_core.tenants.policy.tags import tag_values
+from objstore_core.tenants.principal import Caller
 
 # Condition keys, in normalized spelling, that replace what the request says. None: absent.
 Overrides = Mapping[str, str | None]

@@ -8,14 +8,14 @@ from uuid import UUID
 from buckets.values import BucketView
 from objects.metadata.found import Found
 from objects.values.client import Client, ClientInfo
-from tenants.principal import SYSTEM
+from objstore_core.tenants.principal import SYSTEM
 
 
 @dataclass(slots=True)
 class Requester:
     """A credential that an API has authenticated, and the connection that it came over.
 
-    `credential` is an id from `tenants.principal`, or None for an anonymous request.
+    `credential` is an id from `objstore_core.tenants.principal`, or None for an anonymous request.
     """
 
     credential: str | None

@@ -5,14 +5,14 @@ This spares reading a stranger's body. It grants nothing: the service decides af
 
 from __future__ import annotations
 
-from core.errors import AccessDenied
 from objects.access import authorization
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
-from tenants.policy import purposes
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants.policy import purposes
 
 
 def screen(

@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 
 from buckets.configuration.access import BucketPolicy
 from buckets.values import BucketView
-from tenants.policy.parser import ARN_PREFIX, VERSIONS
-from tenants.policy.statements import EVERYONE
+from objstore_core.tenants.policy.parser import ARN_PREFIX, VERSIONS
+from objstore_core.tenants.policy.statements import EVERYONE
 
 
 def decide(

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from core.errors import AccessDenied, NoSuchUpload
-from core.names import is_hex
 from objects.access import authorization, grantee_emails, screening
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
@@ -17,6 +15,8 @@ from objects.metadata.queries import Upload
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import UNCONDITIONAL, Conditions
+from objstore_core.base.errors import AccessDenied, NoSuchUpload
+from objstore_core.base.names import is_hex
 
 
 async def authorize_upload(

@@ -7,7 +7,7 @@ from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
 from objects.values.client import Client
-from tenants.principal import Caller
+from objstore_core.tenants.principal import Caller
 
 _TOP_LEVEL = Parameters(prefix="", delimiter="/")
 

@@ -12,8 +12,8 @@ from datetime import datetime
 
 from buckets.configuration.access_logging import BucketLogging
 from buckets.values import BucketView
-from core.errors import StoreError
-from core.observability import metrics
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger(__name__)
 

@@ -11,19 +11,19 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from buckets.configuration.encryption import SSE_KMS, SSE_S3, BucketEncryption
 from buckets.values import BucketView
-from core.errors import (
+from objects.store import Store
+from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidArgument,
     InvalidRequest,
     KMSNotFoundException,
     KMSUnavailableException,
 )
-from kms import control
-from kms.keyring import Key, not_found
-from kms.names import DEFAULT_KEY, name_of
-from kms.wrapping import unwrap_key, wrap_key
-from objects.store import Store
-from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
+from objstore_core.kms import control
+from objstore_core.kms.keyring import Key, not_found
+from objstore_core.kms.names import DEFAULT_KEY, name_of
+from objstore_core.kms.wrapping import unwrap_key, wrap_key
 
 _STORE_DEFAULT = EncryptionRequest(SSE_S3)
 

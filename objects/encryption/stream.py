@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from core.errors import DecryptionFailed
 from objects.segments import Buffer, Stream
 from objects.values.chunks import Decryptor
+from objstore_core.base.errors import DecryptionFailed
 
 
 class DecryptingStream:

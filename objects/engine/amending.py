@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from core.errors import NoSuchKey, NoSuchVersion
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
 from objects.store import Store
+from objstore_core.base.errors import NoSuchKey, NoSuchVersion
 
 
 async def amend(

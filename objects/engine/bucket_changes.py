@@ -13,14 +13,14 @@ from buckets.configuration.acl import PRIVATE
 from buckets.configuration.bucket import BucketConfiguration
 from buckets.configuration.document import Document
 from buckets.values import BucketView
-from core import request_context
-from core.config import config
-from core.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou
 from objects.metadata.found import Found
 from objects.store import Store
+from objstore_core.base import request_context
+from objstore_core.base.config import config
+from objstore_core.base.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.principal import SYSTEM, is_access_key
 from storage_nodes.policy import policy
-from tenants.callers import load_caller
-from tenants.principal import SYSTEM, is_access_key
 
 # Sees the bucket under its lock, and raises to prevent a change.
 Precondition = Callable[[BucketView], None]

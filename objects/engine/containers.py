@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
-from core.db.pools import LISTING, MISC
 from objects.engine import paging
 from objects.store import Store
+from objstore_core.base.db.pools import LISTING, MISC
 
 # A mapped name comes first: a gateway of an earlier release may have created a bucket of that name.
 _BUCKET = """

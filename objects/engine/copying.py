@@ -17,10 +17,6 @@ from typing import Any, Protocol
 from uuid import UUID
 
 from buckets.values import BucketView
-from core.errors import InvalidRequest, SlowDown
-from core.io.streams import Body
-from core.names import new_id
-from core.ranges import ByteRange
 from objects.encryption import data_keys
 from objects.engine import reading
 from objects.engine.parts import data_key_of, part_draft, part_row
@@ -39,6 +35,10 @@ from objects.values.draft import Draft, Written
 from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
 from objects.values.expiration import expiration
 from objects.values.validation import check_object
+from objstore_core.base.errors import InvalidRequest, SlowDown
+from objstore_core.base.io.streams import Body
+from objstore_core.base.names import new_id
+from objstore_core.base.ranges import ByteRange
 
 MAX_COPY_BYTES = 5 << 30
 # More extents than these are not shared: copies of copied parts would double them each time.

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from buckets.configuration.access import ENFORCED
 from buckets.values import BucketView
-from core.db.pools import LISTING
 from objects.access.ownership import owner_of_new
 from objects.store import Store
 from objects.values import wire
+from objstore_core.base.db.pools import LISTING
 
 # A tenant's canonical id and display name.
 Owner = tuple[str, str]

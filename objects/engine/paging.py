@@ -13,13 +13,13 @@ from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
 
-from core.db.pools import LISTING
-from core.hashing.checksums import ALGORITHMS
 from objects.engine.owners import Owner
 from objects.metadata.found import BucketView
 from objects.store import Store
 from objects.values import wire
 from objects.values.tier_state import Tiering
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.hashing.checksums import ALGORITHMS
 
 # key, last modified, etag, size, storage class, checksum (algorithm and type) or None. Times are
 # text, in UTC: `2026-01-31 12:00:00`, with a fraction of a second when there is one.

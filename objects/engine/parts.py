@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from uuid import UUID
 
-from core import failpoints
-from core.errors import InvalidRequest, NoSuchUpload
 from objects.encryption import data_keys
 from objects.encryption.data_keys import DataKey
 from objects.metadata.commits import Row
@@ -16,6 +14,8 @@ from objects.metadata.queries import Upload
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import Draft
+from objstore_core.base import failpoints
+from objstore_core.base.errors import InvalidRequest, NoSuchUpload
 
 ABORTING = failpoints.declare(
     "abort.before_commit", point="C16", doc="An Abort was asked for, nothing is committed."

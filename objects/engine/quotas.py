@@ -5,10 +5,10 @@ from __future__ import annotations
 from uuid import UUID
 
 from buckets.values import BucketView
-from core.db.pools import MISC
-from core.io.streams import SMALL
 from objects.metadata.outcomes import quota_exceeded
 from objects.store import Store
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.io.streams import SMALL
 
 _FORECAST = "SELECT forecast_quota(%s, %s, %s::bigint, %s::uuid, %s::integer)"
 

@@ -9,9 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from buckets.configuration.replication import REPLICA
-from core.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
-from core.io.streams import SMALL
-from core.ranges import ByteRange
 from objects.encryption import data_keys
 from objects.encryption.stream import DecryptingStream
 from objects.metadata.found import Found, VersionView
@@ -20,6 +17,9 @@ from objects.store import Store
 from objects.tiers.stream import VersionStream
 from objects.values.chunks import Decryptor
 from objects.values.envelope import Envelope
+from objstore_core.base.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
+from objstore_core.base.io.streams import SMALL
+from objstore_core.base.ranges import ByteRange
 
 # Up to this many bytes are read in one piece, without a stream.
 WHOLE = 1 << 20

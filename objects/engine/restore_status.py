@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from buckets.values import BucketView
-from core.db.pools import LISTING
 from objects.store import Store
 from objects.values import wire
 from objects.values.tier_state import Tiering
+from objstore_core.base.db.pools import LISTING
 
 _TIERED = """
     SELECT key, id, is_null, is_latest, tiering FROM version

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from core.ranges import ByteRange
 from objects.engine.reading import Reading, open_stored, open_version
 from objects.metadata.found import Found
 from objects.store import Store
+from objstore_core.base.ranges import ByteRange
 
 
 class Copied:

@@ -7,10 +7,6 @@ from uuid import UUID
 
 from buckets.storage_classes import STANDARD
 from buckets.values import BucketView
-from core import failpoints
-from core.errors import InvalidRequest, InvalidStorageClass, SlowDown, StaleRevision
-from core.io.streams import Body, Whole
-from core.names import new_id
 from objects.access.ownership import owner_of_new, writer_of
 from objects.encryption import data_keys
 from objects.encryption.data_keys import DataKey
@@ -28,6 +24,10 @@ from objects.values.expiration import expiration
 from objects.values.lock_state import UNLOCKED
 from objects.values.tier_state import Tiering
 from objects.values.validation import check_object, check_size
+from objstore_core.base import failpoints
+from objstore_core.base.errors import InvalidRequest, InvalidStorageClass, SlowDown, StaleRevision
+from objstore_core.base.io.streams import Body, Whole
+from objstore_core.base.names import new_id
 from storage_nodes.policy import DEFAULT_GROUP, policy
 
 COMMITTED = failpoints.declare(

@@ -12,13 +12,13 @@ from collections.abc import Iterable
 from concurrent.futures import Executor
 from typing import Self
 
-from core.errors import BadDigest, XAmzContentSHA256Mismatch
-from core.hashing import checksums
-from core.hashing.checksums import Hasher
-from core.hashing.md5 import Md5
-from core.io import progress
 from objects.ingest.hashed_together import Together
 from objects.values.draft import Draft
+from objstore_core.base.errors import BadDigest, XAmzContentSHA256Mismatch
+from objstore_core.base.hashing import checksums
+from objstore_core.base.hashing.checksums import Hasher
+from objstore_core.base.hashing.md5 import Md5
+from objstore_core.base.io import progress
 
 # A thread's turn costs about as long as hashing 30 KiB: pieces are gathered to this before it.
 _GATHERED = 512 << 10

@@ -1,7 +1,7 @@
 """MD5s of bodies that arrive at the same time are taken further together.
 
-Here: whose wait for others, and until when. Not here: how that is computed (`core.hashing.md5`),
-what else is computed of a body (`digests`).
+Here: whose wait for others, and until when. Not here: how that is computed
+(`objstore_core.base.hashing.md5`), what else is computed of a body (`digests`).
 
 Promise: nobody waits for bodies that may not come. A load waits until there are as many as can be
 taken at once, or until the body of one of them cannot go on without its MD5.
@@ -15,8 +15,8 @@ from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import Executor
 
-from core.hashing.md5 import LANES, Kernel, Load, Md5, Unusable, kernel
-from core.observability import metrics
+from objstore_core.base.hashing.md5 import LANES, Kernel, Load, Md5, Unusable, kernel
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger("objects.digests")
 

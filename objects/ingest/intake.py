@@ -20,8 +20,13 @@ from pathlib import Path
 from typing import BinaryIO
 from uuid import UUID
 
-from core import failpoints
-from core.errors import (
+from objects.ingest.digests import Hashing, verify_small
+from objects.ingest.hashed_together import Together
+from objects.segments import Buffer, Payload, Segments, Stored
+from objects.values.chunks import Encryptor
+from objects.values.draft import Draft
+from objstore_core.base import failpoints
+from objstore_core.base.errors import (
     IncompleteBody,
     MissingContentLength,
     NotEnoughDrives,
@@ -30,12 +35,7 @@ from core.errors import (
     SlowDown,
     StorageFull,
 )
-from core.io.streams import SMALL, Body, Whole
-from objects.ingest.digests import Hashing, verify_small
-from objects.ingest.hashed_together import Together
-from objects.segments import Buffer, Payload, Segments, Stored
-from objects.values.chunks import Encryptor
-from objects.values.draft import Draft
+from objstore_core.base.io.streams import SMALL, Body, Whole
 from storage_nodes.write.packs import LARGEST_PACKED
 
 RECEIVING = failpoints.declare(

@@ -8,11 +8,11 @@ implies, or the planner could prefer it under stale statistics.
 
 from __future__ import annotations
 
-from core.config import config
-from core.db import conninfo
-from jobs.catalogue import INDEXES as INDEXES_JOB
-from jobs.enqueue import enqueue
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.db import conninfo
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import INDEXES as INDEXES_JOB
+from objstore_core.jobs.enqueue import enqueue
 
 # c: current object, m: current delete marker, n: noncurrent.
 STATE = "(CASE WHEN NOT is_latest THEN 'n' WHEN is_marker THEN 'm' ELSE 'c' END)"

@@ -17,8 +17,8 @@ from uuid import UUID
 from django.db import OperationalError, transaction
 from psycopg.errors import LockNotAvailable
 
-from core.failpoints import declare
-from objstore_django import statements
+from objstore_core.base.failpoints import declare
+from objstore_core.django_helpers import statements
 from storage_nodes.maintenance.copies import Record
 from storage_nodes.maintenance.gather import Moved, Range
 from storage_nodes.maintenance.layouts import SegmentRow

@@ -17,7 +17,7 @@ from uuid import UUID
 from buckets import directory
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from objects.values.staged import STAGED_HEADER
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 
 def stale_uploads(older_than_s: float, after: UUID, limit: int) -> list[UUID]:

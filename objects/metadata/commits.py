@@ -26,10 +26,11 @@ from buckets import directory
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import PENDING, ReplicationConfiguration
 from buckets.values import BucketView
-from core import clock, failpoints, request_context
-from core.db.coalesce import Coalescer
-from core.db.pools import COMMIT, MISC, WAITING, Lanes
-from core.errors import (
+from objects.metadata.found import Found
+from objstore_core.base import clock, failpoints, request_context
+from objstore_core.base.db.coalesce import Coalescer
+from objstore_core.base.db.pools import COMMIT, MISC, WAITING, Lanes
+from objstore_core.base.errors import (
     AccessDenied,
     FailpointRaised,
     InternalError,
@@ -38,8 +39,7 @@ from core.errors import (
     StoreError,
     UnknownOutcome,
 )
-from core.observability import metrics
-from objects.metadata.found import Found
+from objstore_core.base.observability import metrics
 from storage_nodes.located import Stored
 
 log = logging.getLogger("objects.commits")

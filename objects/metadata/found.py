@@ -19,8 +19,8 @@ from objects.values import wire
 from objects.values.envelope import Envelope
 from objects.values.lock_state import UNLOCKED, Lock
 from objects.values.tier_state import UNTIERED, Tiering
+from objstore_core.tenants.principal import Caller
 from storage_nodes.located import Located
-from tenants.principal import Caller
 
 if TYPE_CHECKING:
     from objects.metadata.long_lists import Lists

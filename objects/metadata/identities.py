@@ -14,12 +14,12 @@ from typing import Any, Generic, TypeVar
 from buckets.access_levels import MAPPED, levels_from
 from buckets.storage_classes import REGISTERED, with_built_in
 from buckets.values import BucketView
-from core.db.pools import MISC, Lanes
-from core.observability import metrics
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.observability import metrics
+from objstore_core.tenants.callers import CALLER, caller_from_row
+from objstore_core.tenants.keyring import Keyring
+from objstore_core.tenants.principal import Caller
 from storage_nodes.cluster.groups import RESERVED_FOR_OTHERS
-from tenants.callers import CALLER, caller_from_row
-from tenants.keyring import Keyring
-from tenants.principal import Caller
 
 Value = TypeVar("Value")
 

@@ -18,14 +18,14 @@ import orjson
 
 from buckets.directory import COPIES
 from buckets.values import BucketView
-from core.db.coalesce import Coalescer
-from core.db.pools import LOOKUP, MISC, Lanes, Row
-from core.observability import metrics
 from objects.metadata.found import Found, Question, VersionView, locations_of
 from objects.metadata.identities import Remembered
 from objects.metadata.long_lists import LongLists, Texts
+from objstore_core.base.db.coalesce import Coalescer
+from objstore_core.base.db.pools import LOOKUP, MISC, Lanes, Row
+from objstore_core.base.observability import metrics
+from objstore_core.tenants.principal import Caller
 from storage_nodes.located import Located
-from tenants.principal import Caller
 
 MAX_BATCH = 64
 # A turn of an idle loop takes microseconds. At 32 connections one turn makes batches of 14, four

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from core.errors import (
+from objects.metadata.commits import Outcome, Row
+from objstore_core.base.errors import (
     AccessDenied,
     MethodNotAllowed,
     NoSuchKey,
@@ -13,8 +14,7 @@ from core.errors import (
     SlowDown,
     StoreError,
 )
-from core.observability import metrics
-from objects.metadata.commits import Outcome, Row
+from objstore_core.base.observability import metrics
 
 LOCKED = "Access Denied because object protected by object lock."
 

@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from core.db.pools import MISC, Lanes
 from objects.metadata.extents import ExtentRow
 from objects.values.envelope import Envelope
+from objstore_core.base.db.pools import MISC, Lanes
 
 _UPLOAD = """
 SELECT id, bucket_id, key, initiated, headers, metadata, tags, acl, storage_class, storage_policy,

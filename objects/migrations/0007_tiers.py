@@ -6,7 +6,7 @@ import django.db.models.deletion
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 FUNCTIONS = Path(__file__).parent.parent / "sql" / "tiers.sql"
 TRIGGER = """
@@ -32,7 +32,9 @@ class Migration(migrations.Migration):
             fields=[
                 (
                     "id",
-                    models.UUIDField(default=core.names.new_id, primary_key=True, serialize=False),
+                    models.UUIDField(
+                        default=objstore_core.base.names.new_id, primary_key=True, serialize=False
+                    ),
                 ),
                 ("version_id", models.UUIDField()),
                 ("size", models.BigIntegerField()),

@@ -4,7 +4,7 @@ import django.db.models.functions.comparison
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 # `migrate` replaces the function with that of sql/remote_copies.sql in the same transaction.
 TRIGGER = """
@@ -26,7 +26,9 @@ class Migration(migrations.Migration):
             fields=[
                 (
                     "id",
-                    models.UUIDField(default=core.names.new_id, primary_key=True, serialize=False),
+                    models.UUIDField(
+                        default=objstore_core.base.names.new_id, primary_key=True, serialize=False
+                    ),
                 ),
                 ("job", models.TextField(help_text="transition, restore or reencode")),
                 ("version_id", models.UUIDField()),

@@ -9,8 +9,14 @@ from __future__ import annotations
 import logging
 from collections.abc import Hashable
 
-from core.errors import RequestStalled, ServiceUnavailable, SlowDown, StoreError, UnknownOutcome
-from core.observability import metrics
+from objstore_core.base.errors import (
+    RequestStalled,
+    ServiceUnavailable,
+    SlowDown,
+    StoreError,
+    UnknownOutcome,
+)
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger(__name__)
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from time import monotonic
 
 from buckets.values import BucketView
-from core.config import Config
-from core.errors import RateLimited
-from core.observability import metrics
 from objects.rate_limits.adaptive import AdaptiveLimit
 from objects.rate_limits.token_buckets import LocalBuckets, Refusal, SharedBuckets
-from tenants.principal import Caller, RateLimit
+from objstore_core.base.config import Config
+from objstore_core.base.errors import RateLimited
+from objstore_core.base.observability import metrics
+from objstore_core.tenants.principal import Caller, RateLimit
 
 SCOPE_HEADER = "x-objstore-rate-limit"
 _MAX_BLOCKED = 10_000

@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 import orjson
 from redis.exceptions import RedisError
 
-from core.db.coalesce import Coalescer
-from core.observability import metrics
-from core.settings.redis_url import RedisAddress
-from tenants.principal import RateLimit
+from objstore_core.base.db.coalesce import Coalescer
+from objstore_core.base.observability import metrics
+from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_core.tenants.principal import RateLimit
 
 log = logging.getLogger(__name__)
 

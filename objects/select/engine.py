@@ -6,16 +6,16 @@ import importlib
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from core import clock, errors
-from objstore_select import writers
-from objstore_select.events import Progress, Records, Stats
-from objstore_select.limits import MAX_RECORD_BYTES
-from objstore_select.readers import csv_records, json_document, json_lines, text
-from objstore_select.readers.source import Source
-from objstore_select.request import CsvInput, CsvOutput, JsonInput, SelectRequest
-from objstore_select.sql.parser import parse
-from objstore_select.sql.plan import Plan
-from objstore_select.sql.scopes import ColumnScope, NestedScope
+from objects.select import writers
+from objects.select.events import Progress, Records, Stats
+from objects.select.limits import MAX_RECORD_BYTES
+from objects.select.readers import csv_records, json_document, json_lines, text
+from objects.select.readers.source import Source
+from objects.select.request import CsvInput, CsvOutput, JsonInput, SelectRequest
+from objects.select.sql.parser import parse
+from objects.select.sql.plan import Plan
+from objects.select.sql.scopes import ColumnScope, NestedScope
+from objstore_core.base import clock, errors
 
 FLUSH_BYTES = 128 << 10
 REPORT_EVERY_S = 1.0
@@ -110,7 +110,7 @@ class Execution:
 
 def _parquet_reader() -> Callable[..., Iterator[Any]]:
     try:
-        module = importlib.import_module("objstore_select.readers.parquet")
+        module = importlib.import_module("objects.select.readers.parquet")
     except ModuleNotFoundError as error:
         if (error.name or "").partition(".")[0] != "pyarrow":
             raise

@@ -11,12 +11,12 @@ import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from core import errors
-from core.config import Select
-from core.observability import metrics
-from objstore_imports.isolation import python_command
-from objstore_select.protocol import HEADER, Kind
-from objstore_select.slots import Slots, TenantId
+from objects.select.protocol import HEADER, Kind
+from objects.select.slots import Slots, TenantId
+from objstore_core.base import errors
+from objstore_core.base.config import Select
+from objstore_core.base.isolation import python_command
+from objstore_core.base.observability import metrics
 
 
 class Worker:
@@ -75,7 +75,7 @@ class Worker:
 def _spawn(connection: socket.socket, memory_bytes: int) -> subprocess.Popen[bytes]:
     with connection:
         return subprocess.Popen(
-            [*python_command("objstore_select"), str(connection.fileno()), str(memory_bytes)],
+            [*python_command("objects.select"), str(connection.fileno()), str(memory_bytes)],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             pass_fds=[connection.fileno()],

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from core import errors
-from objstore_select.limits import MAX_DELIMITER_LENGTH, MAX_EXPRESSION_BYTES
+from objects.select.limits import MAX_DELIMITER_LENGTH, MAX_EXPRESSION_BYTES
+from objstore_core.base import errors
 
 COMPRESSIONS = ("NONE", "GZIP", "BZIP2")
 HEADER_MODES = ("NONE", "USE", "IGNORE")

@@ -8,15 +8,15 @@ import pickle
 from collections.abc import Callable
 from typing import Protocol
 
-from core import clock, errors
-from core.observability import metrics
-from objstore_select.events import Counters, Event, KeepAlive, Progress, Records, Stats
-from objstore_select.pool import Worker, WorkerPool
-from objstore_select.protocol import COUNTERS, RANGE, Kind
-from objstore_select.request import SelectRequest
-from objstore_select.slots import TenantId
+from objects.select.events import Counters, Event, KeepAlive, Progress, Records, Stats
+from objects.select.pool import Worker, WorkerPool
+from objects.select.protocol import COUNTERS, RANGE, Kind
+from objects.select.request import SelectRequest
+from objects.select.slots import TenantId
+from objstore_core.base import clock, errors
+from objstore_core.base.observability import metrics
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_select.running")
 
 # The APIs also notice that a client has left only when they have something to send.
 KEEP_ALIVE_S = 1.0

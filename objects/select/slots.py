@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from uuid import UUID
 
-from core import errors
-from core.config import Select
-from core.observability import metrics
+from objstore_core.base import errors
+from objstore_core.base.config import Select
+from objstore_core.base.observability import metrics
 
 # The caller's tenant. All anonymous callers count as one.
 TenantId = UUID | None

@@ -10,10 +10,10 @@ import signal
 import socket
 from dataclasses import astuple
 
-from core import errors
-from objstore_select.engine import Execution
-from objstore_select.events import Progress, Records
-from objstore_select.protocol import COUNTERS, HEADER, RANGE, Kind
+from objects.select.engine import Execution
+from objects.select.events import Progress, Records
+from objects.select.protocol import COUNTERS, HEADER, RANGE, Kind
+from objstore_core.base import errors
 
 # Requests for objects come before queries when the cores are busy.
 _NICENESS = 5

@@ -11,10 +11,10 @@ from typing import Any
 
 import orjson
 
-from core import errors
-from objstore_select.request import CsvOutput
-from objstore_select.sql.timestamps import Timestamp
-from objstore_select.sql.values import MISSING, to_text
+from objects.select.request import CsvOutput
+from objects.select.sql.timestamps import Timestamp
+from objects.select.sql.values import MISSING, to_text
+from objstore_core.base import errors
 
 # Takes a record of the result, and returns it without its delimiter.
 Formatter = Callable[[Any], bytes]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from core.errors import StoreError
 from objects.access.authorization import check_standing as check_standing
 from objects.access.authorization import find
 from objects.access.requester import Requester
 from objects.access.screening import is_member, screen
 from objects.metadata.found import Found, Question
 from objects.store import Store
+from objstore_core.base.errors import StoreError
 
 # A stranger passes `screen` with these, without having any right in the bucket.
 _OPEN_TO_STRANGERS = frozenset({"CreateBucket", "DeleteObjects", "ReplicateObjects", None})

@@ -11,15 +11,15 @@ from typing import Any
 from django.db import transaction
 
 from buckets.models import Bucket, NamespaceEntry
-from core.errors import InvalidArgument
-from tenants import accounts, audit, credentials, tokens
-from tenants.administration import keys, users
-from tenants.iam.models import ServiceAccount
-from tenants.models import Role, Tenant
-from tenants.policy import presets
-from tenants.policy.parser import ARN_PREFIX, VERSIONS, validate_user_policy
-from tenants.roles import Identity
-from tenants.values import Issued
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants import accounts, audit, credentials, tokens
+from objstore_core.tenants.administration import keys, users
+from objstore_core.tenants.iam.models import ServiceAccount
+from objstore_core.tenants.models import Role, Tenant
+from objstore_core.tenants.policy import presets
+from objstore_core.tenants.policy.parser import ARN_PREFIX, VERSIONS, validate_user_policy
+from objstore_core.tenants.roles import Identity
+from objstore_core.tenants.values import Issued
 
 
 @dataclass(kw_only=True)

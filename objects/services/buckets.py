@@ -24,10 +24,6 @@ from buckets.configuration.tags import BucketTags
 from buckets.configuration.website import Website
 from buckets.models import ENABLED, Bucket
 from buckets.values import BucketEntry, BucketView
-from core import namespace
-from core.config import config
-from core.errors import AccessDenied, InvalidArgument, InvalidBucketState, InvalidLocationConstraint
-from core.names import check_bucket_name
 from objects.access import authorization
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -37,8 +33,17 @@ from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition as Precondition
 from objects.engine.bucket_changes import actor_of, change
 from objects.store import Store
-from tenants.policy import purposes
-from tenants.principal import Caller
+from objstore_core.base import namespace
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidArgument,
+    InvalidBucketState,
+    InvalidLocationConstraint,
+)
+from objstore_core.base.names import check_bucket_name
+from objstore_core.tenants.policy import purposes
+from objstore_core.tenants.principal import Caller
 
 # The operations that set and remove a document. Other documents have services of their own.
 _OPERATIONS: dict[type[Document], tuple[str, str]] = {

@@ -6,7 +6,7 @@ import json
 import shlex
 from dataclasses import dataclass, field
 
-from core.config import config
+from objstore_core.base.config import config
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,8 +7,6 @@ from contextlib import aclosing
 from dataclasses import dataclass, field, replace
 
 from buckets.values import BucketView
-from core.errors import InvalidRange, InvalidRequest, StoreError
-from core.ranges import ByteRange
 from objects.access import authorization, copies, grantee_emails, screening
 from objects.access.copies import Source as Source
 from objects.access.requester import Requester
@@ -26,6 +24,8 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.conditions import judge_source
 from objects.values.draft import Draft, Written
+from objstore_core.base.errors import InvalidRange, InvalidRequest, StoreError
+from objstore_core.base.ranges import ByteRange
 
 # The look-up of a source, its version as a client reads it, and the large object that it may be.
 LocalSource = tuple[Found, VersionView, LargeObject | None]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from buckets import control, directory
 from buckets.models import Bucket
-from core.errors import NoSuchBucket
 from objects.services.reports.usage import Totals, of_buckets
-from tenants.iam.actors import Actor
-from tenants.minio import rights
+from objstore_core.base.errors import NoSuchBucket
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.minio import rights
 
 
 def usage(actor: Actor, action: str) -> dict[str, Totals]:

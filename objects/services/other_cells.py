@@ -9,14 +9,14 @@ from uuid import UUID
 
 from django.conf import settings
 
-from core.db.pools import MISC
-from core.ranges import ByteRange
 from objects.access.copies import Source
 from objects.access.requester import Requester
 from objects.engine.reading import Reading
 from objects.metadata.found import VersionView
 from objects.store import Store
 from objects.values.envelope import EncryptionRequest
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.ranges import ByteRange
 
 _ELSEWHERE = """
 SELECT name, cell FROM namespace_bucket

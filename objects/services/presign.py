@@ -15,17 +15,17 @@ from urllib.parse import quote, urlencode
 
 from django.http.request import split_domain_port
 
-from core import clock, crypto, namespace
-from core.config import config
-from core.errors import AccessDenied, InvalidArgument
-from core.signing.sigv4_client import Signer
 from objects.access.authorization import authorize
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.store import Store
 from objects.values import wire
-from tenants.principal import SYSTEM, Caller, is_access_key
+from objstore_core.base import clock, crypto, namespace
+from objstore_core.base.config import config
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants.principal import SYSTEM, Caller, is_access_key
 
 MAX_EXPIRES_S = 604_800
 OPERATIONS = {

@@ -4,7 +4,7 @@
 -- eight questions.
 --
 -- A table that the statistics call empty costs the same by any plan, so a data-path statement must leave the
--- planner nothing but the probe (tests/unit/objects/metadata/test_stale_statistics.py):
+-- planner nothing but the probe (tests/objects/metadata/test_stale_statistics.py):
 --   * No plain joins. Each table is read in a LATERAL subquery that LIMIT or OFFSET 0 keeps from being merged.
 --   * A condition that fits another index is wrapped in `(...) IS TRUE`, which no index can serve.
 --   * A column that also comes second in another index is read with `BETWEEN x AND x ORDER BY`: the other

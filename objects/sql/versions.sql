@@ -141,7 +141,7 @@ BEGIN
 END
 $$;
 
--- The operation and the origin of the row that is being committed (core/request_context.py); '' if unknown.
+-- The operation and the origin of the row that is being committed (objstore_core/base/request_context.py); '' if unknown.
 CREATE OR REPLACE FUNCTION current_operation() RETURNS text LANGUAGE sql STABLE AS $$
     SELECT coalesce(nullif(current_setting('objstore.context', true), '')::jsonb ->> 0, '')
 $$;

@@ -14,18 +14,18 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Greatest, Now
 
-from core import clock
-from core.config import config
-from core.errors import IncompleteBody, TierUnavailable
-from jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
-from jobs.enqueue import enqueue
 from objects.metadata.found import Found
 from objects.models import RemoteCopy, Transfer
 from objects.store import Store
 from objects.tiers import remote, transfers
 from objects.tiers.registered import checked_tier
 from objects.tiers.stream import StoredRange
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import IncompleteBody, TierUnavailable
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
+from objstore_core.jobs.enqueue import enqueue
 
 # Far longer than one blob may take. A copy that a transfer will resume is never abandoned.
 ABANDONED_AFTER = timedelta(hours=1)

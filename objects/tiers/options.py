@@ -9,8 +9,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from core.errors import InvalidArgument
 from objects.tiers.backends.opening import BACKENDS
+from objstore_core.base.errors import InvalidArgument
 
 MAX_OPTIONS_BYTES = 64 << 10
 _NESTED = "params"

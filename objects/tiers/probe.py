@@ -11,11 +11,11 @@ from typing import Any
 from django.core.files.base import ContentFile
 from django.core.files.storage import FileSystemStorage, Storage
 
-from core.errors import InvalidRequest
-from core.io import deadline
-from core.names import new_id
 from objects.tiers.backends.opening import open_storage
 from objects.tiers.options import redact
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import deadline
+from objstore_core.base.names import new_id
 
 TIMEOUT_S = 20.0
 _CONTENT = b"objstore connection test\n"

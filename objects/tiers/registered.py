@@ -5,11 +5,11 @@ from __future__ import annotations
 from django.db import transaction
 
 from buckets.models import StorageClass
-from core.db.pools import MISC
-from core.errors import TierUnavailable
 from objects.store import Store
 from objects.tiers import remote
-from tenants import audit
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import TierUnavailable
+from objstore_core.tenants import audit
 
 _TIER = "SELECT backend, options, host_key FROM storage_class WHERE name = %s AND backend <> ''"
 

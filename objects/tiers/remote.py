@@ -15,13 +15,13 @@ from uuid import UUID
 from django.core.files.base import File
 from django.core.files.storage import Storage
 
-from core import crypto
-from core.errors import TierUnavailable
-from core.io import deadline
-from core.names import new_id
-from core.observability import metrics
 from objects.tiers.backends.opening import open_storage
-from tenants.keyring import keyring
+from objstore_core.base import crypto
+from objstore_core.base.errors import TierUnavailable
+from objstore_core.base.io import deadline
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.tenants.keyring import keyring
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

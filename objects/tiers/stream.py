@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from functools import partial
 from uuid import UUID
 
-from core.db.pools import MISC
-from core.errors import NotEnoughShards, TierUnavailable
-from core.io import progress
-from core.io.streams import PIECE
 from objects.metadata.found import Found, VersionView, locations_of
 from objects.segments import Buffer, Located, Stream
 from objects.store import Store
 from objects.tiers import remote
 from objects.tiers.registered import open_tier
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import NotEnoughShards, TierUnavailable
+from objstore_core.base.io import progress
+from objstore_core.base.io.streams import PIECE
 
 _WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
 _COPY = "SELECT chunk_bytes, tier_id FROM remote_copy WHERE id = %s"

@@ -11,7 +11,7 @@ from django.db.models.functions import Now
 
 from objects.metadata.found import Found
 from objects.models import Transfer
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 _FIRST_RETRY_S = 15
 _LONGEST_RETRY_S = 3600

@@ -10,8 +10,8 @@ from typing import NamedTuple
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from core.errors import DecryptionFailed, IncompleteBody
-from core.io.malloc import unfilled
+from objstore_core.base.errors import DecryptionFailed, IncompleteBody
+from objstore_core.base.io.malloc import unfilled
 
 PIECE_BYTES = 65_536
 SALT_BYTES = 16

@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from email.utils import formatdate, parsedate_to_datetime
 from functools import lru_cache
 
-from core import clock
-from core.errors import NotModified, PreconditionFailed, StoreError
 from objects.values.draft import tags_of
+from objstore_core.base import clock
+from objstore_core.base.errors import NotModified, PreconditionFailed, StoreError
 
 READ_HEADERS = frozenset(("if-match", "if-none-match", "if-modified-since", "if-unmodified-since"))
 _SOURCE = "x-amz-copy-source-"

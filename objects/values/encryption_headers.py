@@ -9,8 +9,8 @@ from ipaddress import IPv6Address, ip_address
 from typing import TYPE_CHECKING
 
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
-from core.errors import InvalidArgument, InvalidEncryptionAlgorithmError
 from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
+from objstore_core.base.errors import InvalidArgument, InvalidEncryptionAlgorithmError
 
 if TYPE_CHECKING:
     from objects.values.client import Client

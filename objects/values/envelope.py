@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
-from core.errors import BadFormat
+from objstore_core.base.errors import BadFormat
 
 FORMAT = 1
 SSE_C = "SSE-C"

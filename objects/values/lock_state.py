@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from buckets.configuration.object_lock import MODES
-from core import clock
-from core.errors import InvalidArgument
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
 
 MODE = "x-amz-object-lock-mode"
 UNTIL = "x-amz-object-lock-retain-until-date"

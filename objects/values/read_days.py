@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from core import clock
-from core.config import config
+from objstore_core.base import clock
+from objstore_core.base.config import config
 
 
 def length() -> timedelta:

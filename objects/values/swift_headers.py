@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, Self
 from urllib.parse import unquote_to_bytes
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 
 STATIC = "x-objstore-static-manifest"
 DYNAMIC = "x-object-manifest"

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 
 from buckets.access_levels import ARCHIVE_TIERS, FREQUENT
 from buckets.storage_classes import STANDARD
-from core import clock
-from core.config import config
+from objstore_core.base import clock
+from objstore_core.base.config import config
 
 _REAL_DAY_S = 86_400
 

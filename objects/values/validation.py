@@ -10,8 +10,11 @@ from urllib.parse import unquote_to_bytes
 
 from buckets.configuration.tags import tag_dict
 from buckets.storage_classes import CLASS_NAME, STANDARD
-from core.config import Limits
-from core.errors import (
+from objects.values import swift_headers
+from objects.values.draft import Draft
+from objects.values.encryption_headers import check_algorithms
+from objstore_core.base.config import Limits
+from objstore_core.base.errors import (
     EntityTooLarge,
     InvalidArgument,
     InvalidDigest,
@@ -19,10 +22,7 @@ from core.errors import (
     InvalidTag,
     MetadataTooLarge,
 )
-from core.names import check_key
-from objects.values import swift_headers
-from objects.values.draft import Draft
-from objects.values.encryption_headers import check_algorithms
+from objstore_core.base.names import check_key
 
 MAX_OBJECT_TAGS = 10
 MAX_METADATA_BYTES = 2048

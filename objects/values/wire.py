@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from core.errors import InvalidArgument, NoSuchUpload
-from core.names import is_hex
+from objstore_core.base.errors import InvalidArgument, NoSuchUpload
+from objstore_core.base.names import is_hex
 
 NULL = "null"
 # How the look-up is asked for the null version; no version has this id.

@@ -11,19 +11,19 @@ from django import forms
 from django.db.models import QuerySet
 from rest_framework.exceptions import APIException
 
-from core import clock
-from core.config import config
-from dashboard.form_fields import BucketsField
-from dashboard.pages.account import password_field
-from dashboard.policy_builder import editor
-from dashboard.views import errors_into
-from rest.in_process import Api
-from rest.parsers import BoundedJsonParser
-from tenants.access import GRANTS
-from tenants.iam import linked_logins
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.models import ManagedPolicy
-from tenants.models import AccountUser, Role, Tenant
+from objstore_api.dashboard.form_fields import BucketsField
+from objstore_api.dashboard.pages.account import password_field
+from objstore_api.dashboard.policy_builder import editor
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.in_process import Api
+from objstore_api.rest.parsers import BoundedJsonParser
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.tenants.access import GRANTS
+from objstore_core.tenants.iam import linked_logins
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.models import ManagedPolicy
+from objstore_core.tenants.models import AccountUser, Role, Tenant
 
 # Labelled values that are shown once.
 Secrets = dict[str, str]

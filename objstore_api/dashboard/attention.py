@@ -8,23 +8,23 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
-from activity import capacity, traffic
-from activity.recorder import WHOLE_STORE
-from core import clock
-from core.config import config
-from core.db.standbys import STANDBYS, Standbys
-from core.wording import counted
-from jobs import feed_status
-from jobs.models import FAILED, Job, JobFamily
 from objects.models import RemoteCopy
 from objects.services.reports import availability
-from objstore_backup import status as backup_status
-from objstore_cdn import purges as cdn_purges
-from objstore_django import statements
-from objstore_events.models import Delivery
-from objstore_namespace import membership
-from objstore_namespace import status as namespace_status
-from replication.models import Link
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.db.standbys import STANDBYS, Standbys
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import feed_status
+from objstore_core.jobs.models import FAILED, Job, JobFamily
+from objstore_features.activity import capacity, traffic
+from objstore_features.activity.recorder import WHOLE_STORE
+from objstore_features.backup import status as backup_status
+from objstore_features.cdn import purges as cdn_purges
+from objstore_features.events.models import Delivery
+from objstore_features.namespace import membership
+from objstore_features.namespace import status as namespace_status
+from objstore_features.replication.models import Link
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.placement import in_group

@@ -7,14 +7,14 @@ from typing import Any
 
 from django.urls import reverse
 
-from core.errors import AccessDenied
-from dashboard.policy_builder import formatted
-from dashboard.views import EXPECTED_ERRORS
-from rest.configuration import Json
-from rest.in_process import Api
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy
-from tenants.models import AccountUser
+from objstore_api.dashboard.policy_builder import formatted
+from objstore_api.dashboard.views import EXPECTED_ERRORS
+from objstore_api.rest.configuration import Json
+from objstore_api.rest.in_process import Api
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy
+from objstore_core.tenants.models import AccountUser
 
 # The model, REST collection and edit page of each kind of entity.
 _ENTITIES: dict[str, tuple[Any, str, str]] = {

@@ -9,8 +9,8 @@ from django import forms
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from core.settings import values
-from tenants.limits import size_text
+from objstore_core.base.settings import values
+from objstore_core.tenants.limits import size_text
 
 MAX_LISTED_BUCKETS = 1000
 

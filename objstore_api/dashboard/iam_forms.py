@@ -6,11 +6,11 @@ from typing import Any
 
 from django import forms
 
-from dashboard.access_forms import ApiForm, JsonField, PolicyHolderForm
-from dashboard.form_fields import refuse_unused
-from dashboard.policy_builder import editor
-from tenants.models import Tenant
-from tenants.policy.parser import VERSIONS
+from objstore_api.dashboard.access_forms import ApiForm, JsonField, PolicyHolderForm
+from objstore_api.dashboard.form_fields import refuse_unused
+from objstore_api.dashboard.policy_builder import editor
+from objstore_core.tenants.models import Tenant
+from objstore_core.tenants.policy.parser import VERSIONS
 
 
 def _example(**statement: Any) -> dict[str, Any]:

@@ -6,11 +6,11 @@ from typing import Any
 
 from django import forms
 
-from core.errors import InvalidArgument
-from dashboard.access_forms import ApiForm
-from dashboard.templatetags import ui
-from rest.in_process import Api
-from tenants import limits
+from objstore_api.dashboard.access_forms import ApiForm
+from objstore_api.dashboard.templatetags import ui
+from objstore_api.rest.in_process import Api
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants import limits
 
 
 class LimitField(forms.CharField):

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from django.http import HttpRequest
 from django.utils import timezone
 
-from rest.in_process import Api
+from objstore_api.rest.in_process import Api
 
 COOKIE = "time_zone"
 

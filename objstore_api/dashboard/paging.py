@@ -29,7 +29,7 @@ def pager(context: RequestContext, next_cursor: str | None) -> dict[str, Any]:
 
 def _pack(cursors: list[str]) -> str | None:
     while cursors:
-        packed = Signer(salt=__name__).sign_object(cursors, compress=True)
+        packed = Signer(salt="dashboard.paging").sign_object(cursors, compress=True)
         if len(packed) <= MAX_TRAIL_CHARS:
             return packed
         cursors = cursors[1:]
@@ -38,6 +38,6 @@ def _pack(cursors: list[str]) -> str | None:
 
 def _unpack(packed: str) -> list[str]:
     try:
-        return list(Signer(salt=__name__).unsign_object(packed))
+        return list(Signer(salt="dashboard.paging").unsign_object(packed))
     except BadSignature:
         return []

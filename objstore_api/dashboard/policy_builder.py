@@ -8,11 +8,11 @@ from typing import Any
 
 from django import forms
 
-from core.errors import InvalidArgument
-from dashboard.form_fields import BucketsField
-from rest.configuration import Json
-from tenants.policy import presets
-from tenants.policy.parser import VERSIONS
+from objstore_api.dashboard.form_fields import BucketsField
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.policy import presets
+from objstore_core.tenants.policy.parser import VERSIONS
 
 MAX_TEXT_LENGTH = 200_000
 

@@ -23,17 +23,17 @@ from django.views import View
 from django_htmx.http import HttpResponseClientRedirect
 from rest_framework.exceptions import APIException
 
-from core.errors import AccessDenied, AccountProblem, StoreError
-from dashboard.form_fields import MAX_LISTED_BUCKETS
-from dashboard.local_time import UtcApi, zone_of
 from objects.access.requester import Requester
 from objects.services.reports.capabilities import Capabilities, capabilities
 from objects.values.client import ClientInfo
-from rest import problems
-from rest.in_process import Api
-from rest.views import TLS_VERSION, call
-from tenants.models import Role, Tenant
-from tenants.roles import Identity
+from objstore_api.dashboard.form_fields import MAX_LISTED_BUCKETS
+from objstore_api.dashboard.local_time import UtcApi, zone_of
+from objstore_api.rest import problems
+from objstore_api.rest.in_process import Api
+from objstore_api.rest.views import TLS_VERSION, call
+from objstore_core.base.errors import AccessDenied, AccountProblem, StoreError
+from objstore_core.tenants.models import Role, Tenant
+from objstore_core.tenants.roles import Identity
 
 TENANT_SESSION_KEY = "dashboard_tenant"
 EXPECTED_ERRORS = (StoreError, APIException, Http404, ObjectDoesNotExist, DataError)

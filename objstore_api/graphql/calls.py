@@ -8,11 +8,11 @@ from typing import Any
 
 import strawberry
 
-from core import clock
-from core.config import config
-from core.errors import RequestTimeout
-from rest.in_process import Api
-from rest.views import ApiView
+from objstore_api.rest.in_process import Api
+from objstore_api.rest.views import ApiView
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import RequestTimeout
 
 
 @dataclass(frozen=True)

@@ -8,11 +8,11 @@ from typing import Any, Generic, TypeVar
 import strawberry
 from rest_framework.exceptions import ValidationError
 
-from core.errors import InvalidArgument
-from objstore_graphql.calls import Calls
-from objstore_graphql.limits import DEFAULT_PAGE
-from rest.pagination import encode_cursor
-from rest.views import ApiView
+from objstore_api.graphql.calls import Calls
+from objstore_api.graphql.limits import DEFAULT_PAGE
+from objstore_api.rest.pagination import encode_cursor
+from objstore_api.rest.views import ApiView
+from objstore_core.base.errors import InvalidArgument
 
 Node = TypeVar("Node")
 Row = Mapping[str, Any]

@@ -33,8 +33,8 @@ from graphql import (
 )
 from graphql.execution.values import VariableValues
 
-from objstore_graphql import limits
-from objstore_graphql.errors import Refused
+from objstore_api.graphql import limits
+from objstore_api.graphql.errors import Refused
 
 
 def cost_of(

@@ -9,9 +9,9 @@ from typing import Any
 from graphql import GraphQLError
 from strawberry.utils.str_converters import to_camel_case
 
-from core.observability import metrics
-from objstore_graphql.limits import MAX_ERRORS, MAX_RESPONSE_BYTES
-from rest import problems
+from objstore_api.graphql.limits import MAX_ERRORS, MAX_RESPONSE_BYTES
+from objstore_api.rest import problems
+from objstore_core.base.observability import metrics
 
 # A message may quote its input, which can be megabytes.
 _MAX_MESSAGE = 1000

@@ -15,13 +15,13 @@ from graphql import (
     validate,
 )
 
-from core.config import config
-from core.observability import metrics
-from objstore_graphql import errors, limits, response_size
-from objstore_graphql.calls import Calls
-from objstore_graphql.cost import cost_of
-from objstore_graphql.schema import SCHEMA
-from rest.in_process import Api
+from objstore_api.graphql import errors, limits, response_size
+from objstore_api.graphql.calls import Calls
+from objstore_api.graphql.cost import cost_of
+from objstore_api.graphql.schema import SCHEMA
+from objstore_api.rest.in_process import Api
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
 
 
 def run(api: Api, query: str, variables: dict[str, Any], name: str | None) -> dict[str, Any]:

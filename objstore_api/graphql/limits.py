@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from rest.pagination import MAX_LIMIT
+from objstore_api.rest.pagination import MAX_LIMIT
 
 MAX_QUERY_CHARACTERS = 32_768
 MAX_TOKENS = 2000

@@ -7,15 +7,15 @@ from enum import Enum
 import strawberry
 
 from objects.values.lock_state import BYPASS
-from objstore_graphql.calls import Info
-from objstore_graphql.limits import CALL, SLOW_CALL
-from objstore_graphql.resources import ObjectCopyView
-from objstore_graphql.scalars import DateTime, Int64, StringMap
-from objstore_graphql.types.buckets import Bucket
-from objstore_graphql.types.settings import RESOURCES
-from rest.resources.buckets import BucketView
-from rest.resources.objects import ObjectTagsView, ObjectView
-from rest.resources.presign import PresignView
+from objstore_api.graphql.calls import Info
+from objstore_api.graphql.limits import CALL, SLOW_CALL
+from objstore_api.graphql.resources import ObjectCopyView
+from objstore_api.graphql.scalars import DateTime, Int64, StringMap
+from objstore_api.graphql.types.buckets import Bucket
+from objstore_api.graphql.types.settings import RESOURCES
+from objstore_api.rest.resources.buckets import BucketView
+from objstore_api.rest.resources.objects import ObjectTagsView, ObjectView
+from objstore_api.rest.resources.presign import PresignView
 
 
 @strawberry.enum

@@ -6,17 +6,17 @@ from uuid import UUID
 
 import strawberry
 
-from core.errors import NoSuchEntity
-from objstore_graphql.calls import Info
-from objstore_graphql.connections import Connection, Page
-from objstore_graphql.limits import CALL, DEFAULT_PAGE
-from objstore_graphql.types.buckets import Bucket, list_buckets
-from objstore_graphql.types.cluster import Cluster, Job
-from objstore_graphql.types.tenants import Tenant
-from objstore_graphql.types.usage import BucketUsage
-from rest.resources.jobs import JobListView, JobView
-from rest.resources.tenants import TenantListView, TenantView
-from rest.resources.usage import UsageListView
+from objstore_api.graphql.calls import Info
+from objstore_api.graphql.connections import Connection, Page
+from objstore_api.graphql.limits import CALL, DEFAULT_PAGE
+from objstore_api.graphql.types.buckets import Bucket, list_buckets
+from objstore_api.graphql.types.cluster import Cluster, Job
+from objstore_api.graphql.types.tenants import Tenant
+from objstore_api.graphql.types.usage import BucketUsage
+from objstore_api.rest.resources.jobs import JobListView, JobView
+from objstore_api.rest.resources.tenants import TenantListView, TenantView
+from objstore_api.rest.resources.usage import UsageListView
+from objstore_core.base.errors import NoSuchEntity
 
 
 @strawberry.type

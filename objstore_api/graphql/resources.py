@@ -10,10 +10,10 @@ from objects.services import copy
 from objects.services.listings import details
 from objects.services.versions import read
 from objects.values.draft import Draft
-from rest.fields import Key
-from rest.resources.objects import VersionedView
-from rest.serializers import Shape
-from rest.views import DataView, call
+from objstore_api.rest.fields import Key
+from objstore_api.rest.resources.objects import VersionedView
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import DataView, call
 
 
 class ObjectSummaryView(VersionedView):

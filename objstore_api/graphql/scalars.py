@@ -9,7 +9,7 @@ from typing import Any, NewType
 import strawberry
 from rest_framework.exceptions import ValidationError
 
-from rest.fields import Instant
+from objstore_api.rest.fields import Instant
 
 Int64 = NewType("Int64", int)
 DateTime = NewType("DateTime", str)

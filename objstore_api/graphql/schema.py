@@ -9,9 +9,9 @@ import strawberry
 from graphql import GraphQLSchema
 from strawberry.schema.config import StrawberryConfig
 
-from objstore_graphql.mutations import Mutation
-from objstore_graphql.queries import Query
-from objstore_graphql.scalars import DEFINITIONS
+from objstore_api.graphql.mutations import Mutation
+from objstore_api.graphql.queries import Query
+from objstore_api.graphql.scalars import DEFINITIONS
 
 
 def _member(source: Any, name: str) -> Any:

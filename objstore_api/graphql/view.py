@@ -13,10 +13,10 @@ from rest_framework.exceptions import MethodNotAllowed
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest import problems
-from rest.in_process import Api
-from rest.serializers import Shape, Text
-from rest.views import ApiView
+from objstore_api.rest import problems
+from objstore_api.rest.in_process import Api
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView
 
 EXPLORER = "/ui/graphql/"
 
@@ -41,7 +41,7 @@ class GraphqlView(ApiView):
     def post(self, request: Request) -> Response:
         given = self.body(GraphqlRequest)
         # On first use, so that a console without GraphQL clients never loads the library.
-        execution = import_module("objstore_graphql.execution")
+        execution = import_module("objstore_api.graphql.execution")
         api = Api(
             request._request, self.identity, self.chosen_tenant, "graphql", self.context.request_id
         )

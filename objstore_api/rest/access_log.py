@@ -9,15 +9,15 @@ from typing import Any
 from django.http.response import HttpResponseBase
 
 from buckets.values import BucketView
-from core.errors import StoreError
-from core.names import is_bucket_name
 from objects import blocking
 from objects.access.requester import Requester
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
 from objects.services.access_logs import delivery, recording
 from objects.store import Store
-from rest import problems
+from objstore_api.rest import problems
+from objstore_core.base.errors import StoreError
+from objstore_core.base.names import is_bucket_name
 
 Outcome = HttpResponseBase | Exception
 

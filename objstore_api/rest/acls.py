@@ -9,7 +9,7 @@ from rest_framework import serializers
 
 from buckets.configuration.acl import CANNED, GROUPS, MAX_GRANTS, PERMISSIONS, Acl
 from buckets.grantees import AclDescription, RequestedGrant, resolve_acl
-from rest.serializers import Shape
+from objstore_api.rest.serializers import Shape
 
 
 class GrantSerializer(Shape):

@@ -9,8 +9,8 @@ from rest_framework.authentication import BaseAuthentication, SessionAuthenticat
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 
-from tenants import tokens
-from tenants.roles import Identity
+from objstore_core.tenants import tokens
+from objstore_core.tenants.roles import Identity
 
 
 class BearerAuthentication(BaseAuthentication):

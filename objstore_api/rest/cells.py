@@ -8,14 +8,14 @@ from typing import Any
 
 from rest_framework.permissions import SAFE_METHODS
 
-from core import namespace
 from objects import blocking
 from objects.store import Store
-from objstore_namespace import locating
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination, router_of
-from rest.router import ROUTES
-from rest.views import ApiView
+from objstore_api.rest.router import ROUTES
+from objstore_api.rest.views import ApiView
+from objstore_core.base import namespace
+from objstore_features.namespace import locating
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination, router_of
 
 # The first step of the paths whose changes the directory makes, and the exceptions.
 _IDENTITIES = frozenset(

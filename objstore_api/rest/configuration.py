@@ -15,13 +15,13 @@ from rest_framework.response import Response
 from buckets.configuration.bucket import D
 from buckets.configuration.document import Document
 from buckets.values import BucketView
-from core.errors import NoSuchConfiguration, PreconditionFailed
 from objects.access.requester import Requester
 from objects.services import admission, buckets
 from objects.values.conditions import names
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import DataView, call
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import DataView, call
+from objstore_core.base.errors import NoSuchConfiguration, PreconditionFailed
 
 Json = dict[str, Any]
 

@@ -8,9 +8,9 @@ from typing import Any
 
 from rest_framework import serializers
 
-from core.names import MAX_KEY_BYTES
 from objects.services.presign import MAX_EXPIRES_S
-from rest.serializers import Text
+from objstore_api.rest.serializers import Text
+from objstore_core.base.names import MAX_KEY_BYTES
 
 
 class Key(Text):

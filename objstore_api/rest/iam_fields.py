@@ -7,7 +7,7 @@ from typing import Any
 
 from rest_framework import serializers
 
-from rest.serializers import Shape, Text
+from objstore_api.rest.serializers import Shape, Text
 
 
 class DocumentField(serializers.DictField):

@@ -15,12 +15,12 @@ from django.http import Http404, HttpRequest
 from django.urls import resolve
 from django.utils.http import urlencode
 
-from core.names import new_id
-from core.request_context import RequestContext, acting_as
-from objstore_namespace import membership
-from rest.router import PREFIX
-from rest.views import TENANT_HEADER, TLS_VERSION, ApiView
-from tenants.roles import Identity
+from objstore_api.rest.router import PREFIX
+from objstore_api.rest.views import TENANT_HEADER, TLS_VERSION, ApiView
+from objstore_core.base.names import new_id
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.tenants.roles import Identity
+from objstore_features.namespace import membership
 
 # What policy conditions and absolute URLs depend on.
 INHERITED = (
@@ -90,7 +90,7 @@ class Api:
         if (here := membership.current) is None:
             return self.call_here(resource, method, arguments, body, query=query, headers=headers)
         # By name, because the other cell answers through this module.
-        remote_calls = import_module("rest.remote_calls")
+        remote_calls = import_module("objstore_api.rest.remote_calls")
         options = {"query": query, "headers": headers}
         return remote_calls.call(here, self, resource, method, arguments, body, options)
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from rest_framework import serializers
 from rest_framework.response import Response
 
-from objstore_django.dependents import Dependent
-from rest.serializers import Shape, Text
+from objstore_api.rest.serializers import Shape, Text
+from objstore_core.django_helpers.dependents import Dependent
 
 MAX_DEPENDENTS = 100
 

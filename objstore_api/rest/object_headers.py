@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from buckets.configuration.acl import Acl
-from core.errors import InvalidArgument
 from objects.metadata.found import VersionView
 from objects.services.versions.read import Readable
 from objects.values import encryption_headers as sse
@@ -14,7 +13,8 @@ from objects.values.client import Client
 from objects.values.conditions import told_date
 from objects.values.draft import Conditions, Draft
 from objects.values.validation import content_md5, parse_tagging_header
-from objstore_cdn.cacheability import NOT_SHARED
+from objstore_core.base.errors import InvalidArgument
+from objstore_features.cdn.cacheability import NOT_SHARED
 
 _METADATA = "x-amz-meta-"
 _STORED = (

@@ -13,9 +13,9 @@ from drf_spectacular.openapi import AutoSchema
 from drf_spectacular.utils import OpenApiParameter
 from rest_framework import serializers
 
-from rest.problems import MEDIA_TYPE
-from rest.reference.sections import section_of
-from rest.serializers import Shape
+from objstore_api.rest.problems import MEDIA_TYPE
+from objstore_api.rest.reference.sections import section_of
+from objstore_api.rest.serializers import Shape
 
 _TENANT = OpenApiParameter(
     "X-Objstore-Tenant",
@@ -40,7 +40,7 @@ class Problem(Shape):
 
 
 class BearerScheme(OpenApiAuthenticationExtension):
-    target_class = "rest.authentication.BearerAuthentication"
+    target_class = "objstore_api.rest.authentication.BearerAuthentication"
     name = "token"
 
     def get_security_definition(self, auto_schema: AutoSchema) -> dict[str, Any]:
@@ -48,7 +48,7 @@ class BearerScheme(OpenApiAuthenticationExtension):
 
 
 class ConsoleScheme(SessionScheme):
-    target_class = "rest.authentication.ConsoleAuthentication"
+    target_class = "objstore_api.rest.authentication.ConsoleAuthentication"
 
 
 class Schema(AutoSchema):

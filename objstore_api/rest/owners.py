@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from rest_framework import serializers
 
-from rest.pagination import PageQuery
-from rest.serializers import Shape, Text
+from objstore_api.rest.pagination import PageQuery
+from objstore_api.rest.serializers import Shape, Text
 
 OWNER_LOOKUPS = {"tenant": "user__tenant__name", "user": "user__name"}
 

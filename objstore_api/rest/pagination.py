@@ -13,7 +13,7 @@ from django.db.models import QuerySet
 from rest_framework import serializers
 from rest_framework.response import Response
 
-from rest.serializers import Shape
+from objstore_api.rest.serializers import Shape
 
 MAX_LIMIT = 1000
 _INVALID = {"cursor": "Use the next_cursor of the previous page."}

@@ -16,11 +16,11 @@ from django.http import Http404, HttpResponse, HttpResponseNotModified, JsonResp
 from django.http.multipartparser import MultiPartParserError
 from rest_framework.exceptions import APIException, ValidationError
 
-from core import errors, request_context
-from core.config import config
-from rest.parsers import BodyTooLarge
+from objstore_api.rest.parsers import BodyTooLarge
+from objstore_core.base import errors, request_context
+from objstore_core.base.config import config
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("rest.problems")
 
 MEDIA_TYPE = "application/problem+json"
 _MAX_FIELD_ERRORS = 100

@@ -14,22 +14,22 @@ from rest_framework.exceptions import APIException, ValidationError
 from rest_framework.renderers import JSONRenderer
 from rest_framework.response import Response
 
-from core import namespace
-from core.errors import AccessDenied, CellUnavailable, InvalidRequest
 from objects.services import presign
-from objstore_namespace import membership
-from objstore_namespace.directory import propagation
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination, isolation_error
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
-from rest import cells, problems
-from rest.in_process import INHERITED, Api
-from rest.router import ROUTES
-from rest.views import ApiView
-from tenants import tokens
-from tenants.models import ApiToken
-from tenants.roles import Identity
+from objstore_api.rest import cells, problems
+from objstore_api.rest.in_process import INHERITED, Api
+from objstore_api.rest.router import ROUTES
+from objstore_api.rest.views import ApiView
+from objstore_core.base import namespace
+from objstore_core.base.errors import AccessDenied, CellUnavailable, InvalidRequest
+from objstore_core.tenants import tokens
+from objstore_core.tenants.models import ApiToken
+from objstore_core.tenants.roles import Identity
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import propagation
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination, isolation_error
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 Json = dict[str, Any]
 

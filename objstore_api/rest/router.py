@@ -9,7 +9,7 @@ from typing import TypeVar
 from django.urls import URLPattern, path, register_converter
 from django.urls.converters import StringConverter
 
-from rest.views import ApiView
+from objstore_api.rest.views import ApiView
 
 V = TypeVar("V", bound=type[ApiView])
 

@@ -13,15 +13,15 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from rest_framework.request import Request
 
-from core.errors import MissingContentLength
-from core.io import bridge, progress
-from core.io.streams import PIECE, SMALL, Body
-from core.io.unannounced import announced
 from objects import blocking
 from objects.segments import Stream
 from objects.store import Store
-from rest.access_log import LoggedRequest
-from rest.views import call
+from objstore_api.rest.access_log import LoggedRequest
+from objstore_api.rest.views import call
+from objstore_core.base.errors import MissingContentLength
+from objstore_core.base.io import bridge, progress
+from objstore_core.base.io.streams import PIECE, SMALL, Body
+from objstore_core.base.io.unannounced import announced
 
 # Set in the WSGI environment by the console's own server: the headers by lower-case name.
 RAW_HEADERS = "objstore.headers"

@@ -12,10 +12,10 @@ from django.views.decorators.gzip import gzip_page
 from django.views.decorators.http import conditional_page
 from django.views.generic import RedirectView
 
-from rest import resources
-from rest.problems import problem
-from rest.reference.document import DocumentView, ReferenceView
-from rest.router import PREFIX, ROUTES
+from objstore_api.rest import resources
+from objstore_api.rest.problems import problem
+from objstore_api.rest.reference.document import DocumentView, ReferenceView
+from objstore_api.rest.router import PREFIX, ROUTES
 
 for _module in iter_modules(resources.__path__, f"{resources.__name__}."):
     import_module(_module.name)

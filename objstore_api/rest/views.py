@@ -20,25 +20,25 @@ from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 from rest_framework.views import APIView
 
-from core.config import config
-from core.errors import InvalidURI
-from core.io.progress import StallWatchdog
-from core.names import new_id
-from core.observability import metrics
-from core.request_context import RequestContext, acting_as
 from objects import blocking
 from objects.access.requester import Requester
 from objects.services import admission
 from objects.store import Store
 from objects.values.client import ClientInfo
-from rest import problems
-from rest.access_log import LoggedRequest, Outcome
-from rest.authentication import BearerAuthentication, ConsoleAuthentication
-from rest.parsers import AlwaysJson, BoundedJsonParser
-from rest.serializers import validated
-from tenants.iam.actors import connection_keys
-from tenants.models import Role
-from tenants.roles import Identity
+from objstore_api.rest import problems
+from objstore_api.rest.access_log import LoggedRequest, Outcome
+from objstore_api.rest.authentication import BearerAuthentication, ConsoleAuthentication
+from objstore_api.rest.parsers import AlwaysJson, BoundedJsonParser
+from objstore_api.rest.serializers import validated
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidURI
+from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.tenants.iam.actors import connection_keys
+from objstore_core.tenants.models import Role
+from objstore_core.tenants.roles import Identity
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -85,7 +85,7 @@ class ApiView(APIView):
     # The least role for methods that change something, if that is a higher one.
     change_role: ClassVar[str | None] = None
     reading_methods: ClassVar[tuple[str, ...]] = tuple(SAFE_METHODS)
-    # PUT takes an object body through `rest.transfers.receive`.
+    # PUT takes an object body through `objstore_api.rest.transfers.receive`.
     streams_body: ClassVar[bool] = False
     # Whose request history this belongs to. An operator's belongs to no tenant.
     tenant_id: UUID | None = None

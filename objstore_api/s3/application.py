@@ -1,7 +1,7 @@
 """One gateway process: opens the store, serves requests through `Gateway`, closes what it opened.
 
-Here: what a worker opens and closes. Not here: a request (s3.gateway), connections
-(s3.http.connection), the processes (objstore_site.processes.gateway).
+Here: what a worker opens and closes. Not here: a request (objstore_api.s3.gateway), connections
+(objstore_api.s3.http.connection), the processes (objstore_site.processes.gateway).
 """
 
 from __future__ import annotations
@@ -12,20 +12,20 @@ import logging
 from collections.abc import Awaitable, Sequence
 from typing import Any
 
-from core.config import Config
-from core.db.pools import MISC
-from core.io.incoming import Receive
-from core.observability import metrics
-from core.observability.logs import set_up
-from core.observability.request_log import AccessLog
 from objects.store import Store
-from objstore_events.listening import hub
-from objstore_namespace import membership
-from objstore_namespace.front import Front
-from objstore_namespace.routing import router_of
-from s3.cells import S3Routing
-from s3.gateway import Gateway, Scope, Send
-from tenants.keyring import keyring
+from objstore_api.s3.cells import S3Routing
+from objstore_api.s3.gateway import Gateway, Scope, Send
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.io.incoming import Receive
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.logs import set_up
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.tenants.keyring import keyring
+from objstore_features.events.listening import hub
+from objstore_features.namespace import membership
+from objstore_features.namespace.front import Front
+from objstore_features.namespace.routing import router_of
 
 log = logging.getLogger("s3.gateway")
 

@@ -6,10 +6,10 @@ from time import monotonic
 
 from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.configuration.cors import CorsConfiguration
-from core.config import config
 from objects.metadata.found import VersionView
-from objstore_cdn import cacheability, origin
-from s3.wire import Call, Header, encoded_headers
+from objstore_api.s3.wire import Call, Header, encoded_headers
+from objstore_core.base.config import config
+from objstore_features.cdn import cacheability, origin
 
 _NOT_SHARED = encoded_headers(cacheability.NOT_SHARED)
 _HAS_OBJECT = frozenset({200, 206, 304})

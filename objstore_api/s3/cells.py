@@ -8,25 +8,25 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from core.config import Config
-from core.errors import StoreError
-from core.io.incoming import Receive
-from core.names import RESERVED_BUCKETS
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination, Router
-from objstore_namespace.transport.forwarding import Scope, Send, peek_body
-from s3 import edge
-from s3.matching import is_ignored
-from s3.minio import routes as minio_routes
-from s3.minio.admin import calls as minio_calls
-from s3.minio.admin.wire import Query
-from s3.minio.admin.wire import error_reply as minio_error_reply
-from s3.query import api as query_api
-from s3.query import wire as query_wire
-from s3.render import Envelope, Identity, error_reply, finished
-from s3.request import target
-from s3.shapes.buckets import parse_create
-from s3.website.endpoint import WebsiteHosts
+from objstore_api.s3 import edge
+from objstore_api.s3.matching import is_ignored
+from objstore_api.s3.minio import routes as minio_routes
+from objstore_api.s3.minio.admin import calls as minio_calls
+from objstore_api.s3.minio.admin.wire import Query
+from objstore_api.s3.minio.admin.wire import error_reply as minio_error_reply
+from objstore_api.s3.query import api as query_api
+from objstore_api.s3.query import wire as query_wire
+from objstore_api.s3.render import Envelope, Identity, error_reply, finished
+from objstore_api.s3.request import target
+from objstore_api.s3.shapes.buckets import parse_create
+from objstore_api.s3.website.endpoint import WebsiteHosts
+from objstore_core.base.config import Config
+from objstore_core.base.errors import StoreError
+from objstore_core.base.io.incoming import Receive
+from objstore_core.base.names import RESERVED_BUCKETS
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination, Router
+from objstore_features.namespace.transport.forwarding import Scope, Send, peek_body
 
 NAME = "s3"
 _EDGE = edge.HEADER.encode()

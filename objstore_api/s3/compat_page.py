@@ -7,14 +7,14 @@ import textwrap
 import botocore.session
 
 from objects.access.operations import OPERATIONS
-from s3.handlers.absent import StandIn
-from s3.operations import TABLE, is_implemented
-from s3.request.unsupported_headers import UNSUPPORTED_HEADERS
-from s3.wire import Operation
+from objstore_api.s3.handlers.absent import StandIn
+from objstore_api.s3.operations import TABLE, is_implemented
+from objstore_api.s3.request.unsupported_headers import UNSUPPORTED_HEADERS
+from objstore_api.s3.wire import Operation
 
 HEAD = """# S3 compatibility
 
-Generated from `s3/operations.py` by `python manage.py s3_compatibility`; do not edit.
+Generated from `objstore_api/s3/operations.py` by `python manage.py s3_compatibility`; do not edit.
 
 Every S3 operation is listed. *Served* means it behaves as S3 documents; other rows give the
 response. A subresource on the wrong kind of resource returns `501 NotImplemented`, and the

@@ -5,22 +5,28 @@ from __future__ import annotations
 from dataclasses import replace
 
 from buckets.configuration.website import Website
-from core import clock
-from core.errors import AccessDenied, InvalidRequest, MethodNotAllowed, NoSuchKey, NotModified
-from core.names import check_key
 from objects.metadata.found import Found, Question
 from objects.services.admission import check_standing
 from objects.store import Store
-from objstore_cdn import cacheability, links, origin
-from objstore_cdn.credentials import SELF_HOSTED
-from objstore_cdn.origin import HEADER as HEADER
-from s3.auth import judgement
-from s3.handlers import cors
-from s3.matching import match
-from s3.request import headers as request_headers
-from s3.request import target
-from s3.website import endpoint as website
-from s3.wire import Call, Reply
+from objstore_api.s3.auth import judgement
+from objstore_api.s3.handlers import cors
+from objstore_api.s3.matching import match
+from objstore_api.s3.request import headers as request_headers
+from objstore_api.s3.request import target
+from objstore_api.s3.website import endpoint as website
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidRequest,
+    MethodNotAllowed,
+    NoSuchKey,
+    NotModified,
+)
+from objstore_core.base.names import check_key
+from objstore_features.cdn import cacheability, links, origin
+from objstore_features.cdn.credentials import SELF_HOSTED
+from objstore_features.cdn.origin import HEADER as HEADER
 
 # Ignoring these would answer another question than the one that was asked.
 _S3_PARAMETERS = ("versionid", "partnumber", "response-", "x-amz-", "awsaccesskeyid")

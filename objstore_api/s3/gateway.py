@@ -1,8 +1,9 @@
 """The gateway: a plain ASGI application that carries one S3 request from its head to its last byte.
 
 Here: parse, match, gate, body, handler, answer; what every request is counted and logged as. Not
-here: each of these steps (s3.request.target, s3.operations, s3.auth.gate, s3.request.framing,
-s3.render), start and stop of a worker (s3.application).
+here: each of these steps (objstore_api.s3.request.target, objstore_api.s3.operations,
+objstore_api.s3.auth.gate, objstore_api.s3.request.framing, objstore_api.s3.render), start and stop
+of a worker (objstore_api.s3.application).
 
 Promise: every request gets one answer and one line in the access log; a body is read only after the
 gate has admitted the request; an answer that fails half-way breaks the connection, so that no
@@ -19,10 +20,31 @@ from http import HTTPStatus
 from time import monotonic
 from typing import Any
 
-from activity.recorder import Recorder
-from core import request_context
-from core.config import Config
-from core.errors import (
+from objects.services.access_logs.delivery import is_logged
+from objects.services.reports.readiness import Readiness
+from objects.store import Store
+from objstore_api.s3 import caching, edge, probes
+from objstore_api.s3.auth.gate import Gate
+from objstore_api.s3.auth.judgement import let_go, reconsider
+from objstore_api.s3.handlers import absent, cors
+from objstore_api.s3.matching import is_ignored, match
+from objstore_api.s3.minio import health as minio_health
+from objstore_api.s3.minio import listen, refusals
+from objstore_api.s3.minio import routes as minio_routes
+from objstore_api.s3.minio.admin import api as minio_admin
+from objstore_api.s3.query import api as query_api
+from objstore_api.s3.render import Envelope, Identity, error_reply, finished, unexpected
+from objstore_api.s3.request import headers as request_headers
+from objstore_api.s3.request import hoisted, target
+from objstore_api.s3.request.framing import Framing
+from objstore_api.s3.website import endpoint as website
+from objstore_api.s3.wire import Call, Header, Level, Operation, Reply, Stream
+from objstore_api.s3.worker import bucket_log
+from objstore_api.s3.worker.failures import describe_failure
+from objstore_api.s3.worker.write_health import WriteHealth
+from objstore_core.base import request_context
+from objstore_core.base.config import Config
+from objstore_core.base.errors import (
     BadRequest,
     IncompleteBody,
     InvalidRequest,
@@ -32,33 +54,12 @@ from core.errors import (
     SlowDown,
     StoreError,
 )
-from core.io.incoming import Incoming, Receive, Watch, drain
-from core.io.progress import StallWatchdog
-from core.io.streams import EMPTY, Whole
-from core.observability import metrics
-from core.observability.request_log import AccessLog
-from objects.services.access_logs.delivery import is_logged
-from objects.services.reports.readiness import Readiness
-from objects.store import Store
-from s3 import caching, edge, probes
-from s3.auth.gate import Gate
-from s3.auth.judgement import let_go, reconsider
-from s3.handlers import absent, cors
-from s3.matching import is_ignored, match
-from s3.minio import health as minio_health
-from s3.minio import listen, refusals
-from s3.minio import routes as minio_routes
-from s3.minio.admin import api as minio_admin
-from s3.query import api as query_api
-from s3.render import Envelope, Identity, error_reply, finished, unexpected
-from s3.request import headers as request_headers
-from s3.request import hoisted, target
-from s3.request.framing import Framing
-from s3.website import endpoint as website
-from s3.wire import Call, Header, Level, Operation, Reply, Stream
-from s3.worker import bucket_log
-from s3.worker.failures import describe_failure
-from s3.worker.write_health import WriteHealth
+from objstore_core.base.io.incoming import Incoming, Receive, Watch, drain
+from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.io.streams import EMPTY, Whole
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_features.activity.recorder import Recorder
 
 log = logging.getLogger("s3.gateway")
 
@@ -82,7 +83,7 @@ _COUNTS = {
 
 
 class Gateway:
-    """One worker's application over an open store (s3.application opens one)."""
+    """One worker's application over an open store (objstore_api.s3.application opens one)."""
 
     def __init__(
         self,

@@ -1,6 +1,7 @@
 """Which operation a request means: one row of the table.
 
-Here: `match`, and the query names that choose no operation. Not here: the rows (s3.operations).
+Here: `match`, and the query names that choose no operation. Not here: the rows
+(objstore_api.s3.operations).
 
 Promise: a request is matched by *all* its subresources, so an unexpected one can never fall through
 to another operation: it is `NotImplemented`, or `MethodNotAllowed` when S3 knows it by another
@@ -10,11 +11,11 @@ method. Query names that S3 does not know are ignored.
 from collections.abc import Container, Iterable, Mapping
 from itertools import combinations
 
-from core.errors import InvalidArgument, MethodNotAllowed, OperationNotImplemented
-from s3.operations import TABLE
-from s3.request import hoisted
-from s3.request.target import TAG_KEYS
-from s3.wire import Level, Operation
+from objstore_api.s3.operations import TABLE
+from objstore_api.s3.request import hoisted
+from objstore_api.s3.request.target import TAG_KEYS
+from objstore_api.s3.wire import Level, Operation
+from objstore_core.base.errors import InvalidArgument, MethodNotAllowed, OperationNotImplemented
 
 # Query names that only parametrise an operation and never choose one.
 PARAMETERS = frozenset(

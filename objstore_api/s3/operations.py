@@ -1,7 +1,7 @@
 """Every operation of S3, one line each: how it is recognised, and who answers it.
 
-Here: the table. Not here: finding the row a request means (s3.matching), authentication (s3.auth.gate),
-the answers themselves (s3.handlers).
+Here: the table. Not here: finding the row a request means (objstore_api.s3.matching), authentication (objstore_api.s3.auth.gate),
+the answers themselves (objstore_api.s3.handlers).
 
 Metrics labels and docs/s3-compatibility.md derive from this table. What each operation requires is in
 objects.access.operations, under the same name.
@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from objects.access.operations import OPERATIONS
-from s3.handlers import (
+from objstore_api.s3.handlers import (
     absent,
     access_logging,
     acl,
@@ -42,9 +42,9 @@ from s3.handlers import (
     service,
     tagging,
 )
-from s3.minio import listen
-from s3.request.unsupported_headers import refusing_unsupported
-from s3.wire import BodyKind, Handler, Level, Operation
+from objstore_api.s3.minio import listen
+from objstore_api.s3.request.unsupported_headers import refusing_unsupported
+from objstore_api.s3.wire import BodyKind, Handler, Level, Operation
 
 
 def is_implemented(operation: Operation) -> bool:

@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
-from s3 import edge
-from s3.minio import routes as minio_routes
-from s3.minio.health import Health
-from s3.wire import Call, Reply
+from objstore_api.s3 import edge
+from objstore_api.s3.minio import routes as minio_routes
+from objstore_api.s3.minio.health import Health
+from objstore_api.s3.wire import Call, Reply
 
 PATHS = frozenset({b"/health", b"/ready", *minio_routes.HEALTH})
 _NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})

@@ -1,7 +1,7 @@
 """Answers as bytes: the headers every response carries, and errors as XML.
 
 Here: request ids, Date, Server, the error document, which statuses have a body. Not here: the
-shapes of successful answers (s3.shapes).
+shapes of successful answers (objstore_api.s3.shapes).
 
 Promise: no header leaves with a line break in it; an error that is ours is shown as the S3 error it
 is seen as, without its inner message; HEAD, 204 and 304 never have a body.
@@ -15,10 +15,10 @@ from operator import itemgetter
 
 import psycopg
 
-from core import clock
-from core.errors import InternalError, ServiceUnavailable, StoreError
-from s3.shapes.xml import escape
-from s3.wire import XML, Header, Reply, check_value
+from objstore_api.s3.shapes.xml import escape
+from objstore_api.s3.wire import XML, Header, Reply, check_value
+from objstore_core.base import clock
+from objstore_core.base.errors import InternalError, ServiceUnavailable, StoreError
 
 _VALUE = itemgetter(1)
 _SERVER: Header = (b"server", b"objstore")

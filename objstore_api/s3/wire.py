@@ -1,8 +1,8 @@
 """What the gateway hands a handler, and what a handler hands back.
 
 Here: `Call`, `Reply`, the handler's type, and the one place that turns text into header bytes.
-Not here: parsing (s3.request.target), authentication (s3.auth.gate), sending (s3.gateway,
-s3.render).
+Not here: parsing (objstore_api.s3.request.target), authentication (objstore_api.s3.auth.gate),
+sending (objstore_api.s3.gateway, objstore_api.s3.render).
 
 A handler is called only with an authenticated, looked-up call; it returns a `Reply` or raises a
 `StoreError`.
@@ -14,13 +14,13 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from core.errors import InvalidRequest
-from core.io.streams import Body
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io.streams import Body
 
 if TYPE_CHECKING:
     from objects.access.requester import Requester
     from objects.metadata.found import Found
-    from objstore_cdn.origin import Fill
+    from objstore_features.cdn.origin import Fill
 
 Header = tuple[bytes, bytes]
 

@@ -7,18 +7,18 @@ import logging
 from collections.abc import Awaitable, Sequence
 from typing import Any
 
-from core.config import Config
-from core.db.pools import MISC
-from core.io.incoming import Receive
-from core.observability import logs, metrics
-from core.observability.request_log import AccessLog
 from objects.store import Store
-from objstore_namespace import membership
-from objstore_namespace.front import Front
-from objstore_namespace.routing import router_of
-from objstore_swift.cells import SwiftRouting
-from objstore_swift.gateway import Gateway, Scope, Send
-from tenants.keyring import keyring
+from objstore_api.swift.cells import SwiftRouting
+from objstore_api.swift.gateway import Gateway, Scope, Send
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.io.incoming import Receive
+from objstore_core.base.observability import logs, metrics
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.tenants.keyring import keyring
+from objstore_features.namespace import membership
+from objstore_features.namespace.front import Front
+from objstore_features.namespace.routing import router_of
 
 log = logging.getLogger("swift.gateway")
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import orjson
 
 from buckets.configuration import container
-from core.errors import InvalidArgument
-from core.names import MAX_KEY_BYTES
-from core.version import VERSION
 from objects.services.large_objects import segments
 from objects.store import Store
-from objstore_swift import listings, temp_urls
-from objstore_swift.request import Request
-from objstore_swift.response import Response
+from objstore_api.swift import listings, temp_urls
+from objstore_api.swift.request import Request
+from objstore_api.swift.response import Response
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import MAX_KEY_BYTES
+from objstore_core.base.version import VERSION
 
 # Swift clients expect a policy's name. How a bucket is stored is for operators to choose.
 STORAGE_POLICY = "default"

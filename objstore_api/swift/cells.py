@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from core.errors import StoreError
-from core.io.incoming import Receive
 from objects.services.containers import accounts, containers
 from objects.values.segment_containers import partners_of
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination, Router
-from objstore_namespace.transport.forwarding import Scope, Send
-from objstore_swift.request import ACCOUNT_PREFIX, Request, decoded_path
-from objstore_swift.response import error_response
+from objstore_api.swift.request import ACCOUNT_PREFIX, Request, decoded_path
+from objstore_api.swift.response import error_response
+from objstore_core.base.errors import StoreError
+from objstore_core.base.io.incoming import Receive
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination, Router
+from objstore_features.namespace.transport.forwarding import Scope, Send
 
 
 class SwiftRouting:

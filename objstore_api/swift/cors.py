@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from core.errors import AccessDenied
 from objects.services.containers import containers
 from objects.store import Store
-from objstore_swift.request import Request
-from objstore_swift.response import Response
+from objstore_api.swift.request import Request
+from objstore_api.swift.response import Response
+from objstore_core.base.errors import AccessDenied
 
 _METHODS = ("HEAD", "GET", "PUT", "POST", "COPY", "DELETE", "OPTIONS")
 _EXPOSED = ("etag", "x-timestamp", "x-trans-id", "x-openstack-request-id")

@@ -12,11 +12,18 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
-from activity.explanations import explain
-from activity.recorder import Failure, Recorder
-from core import clock
-from core.config import Config
-from core.errors import (
+from objects.access_logs.records import Record
+from objects.metadata.found import Question
+from objects.services.access_logs import delivery, recording
+from objects.services.reports.readiness import Readiness
+from objects.store import Store
+from objects.values.conditions import http_date
+from objstore_api.swift import cors, routing, temp_urls
+from objstore_api.swift.request import Request
+from objstore_api.swift.response import HTML, Response, Stream, error_response, message_of
+from objstore_core.base import clock
+from objstore_core.base.config import Config
+from objstore_core.base.errors import (
     BadRequest,
     IncompleteBody,
     InternalError,
@@ -26,20 +33,13 @@ from core.errors import (
     SlowDown,
     StoreError,
 )
-from core.io.incoming import Receive, Watch, drain
-from core.io.progress import StallWatchdog
-from core.observability import metrics
-from core.observability.request_log import AccessLog
-from objects.access_logs.records import Record
-from objects.metadata.found import Question
-from objects.services.access_logs import delivery, recording
-from objects.services.reports.readiness import Readiness
-from objects.store import Store
-from objects.values.conditions import http_date
-from objstore_cdn.cacheability import NOT_SHARED
-from objstore_swift import cors, routing, temp_urls
-from objstore_swift.request import Request
-from objstore_swift.response import HTML, Response, Stream, error_response, message_of
+from objstore_core.base.io.incoming import Receive, Watch, drain
+from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_features.activity.explanations import explain
+from objstore_features.activity.recorder import Failure, Recorder
+from objstore_features.cdn.cacheability import NOT_SHARED
 
 log = logging.getLogger("swift.gateway")
 

@@ -8,10 +8,10 @@ from xml.sax.saxutils import escape, quoteattr
 
 import orjson
 
-from core.errors import NotAcceptable, PreconditionFailed
 from objects.services.containers.containers import ListQuery
-from objstore_swift.request import Request, is_true
-from objstore_swift.response import Response
+from objstore_api.swift.request import Request, is_true
+from objstore_api.swift.response import Response
+from objstore_core.base.errors import NotAcceptable, PreconditionFailed
 
 LIMIT = 10_000
 PLAIN, JSON, XML = "text/plain", "application/json", "application/xml"

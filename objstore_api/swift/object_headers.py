@@ -7,13 +7,13 @@ import re
 from collections.abc import Mapping
 
 from buckets.configuration.container import check_metadata
-from core import clock
-from core.errors import InvalidArgument
 from objects.services.containers import manifests
 from objects.store import Store
 from objects.values.draft import Conditions, Draft
 from objects.values.swift_headers import DELETE_AT, DYNAMIC
-from objstore_swift.request import Request, is_true
+from objstore_api.swift.request import Request, is_true
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
 
 _STORED = (
     "content-type",

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 
-from core.errors import InvalidRange
-from core.names import random_hex
-from core.ranges import ByteRange, content_range, parse_range
 from objects.services.versions.read import Readable
 from objects.store import Store
-from objstore_swift.response import Generated, Piece, Response
+from objstore_api.swift.response import Generated, Piece, Response
+from objstore_core.base.errors import InvalidRange
+from objstore_core.base.names import random_hex
+from objstore_core.base.ranges import ByteRange, content_range, parse_range
 
 MAX_RANGES = 50
 

@@ -7,9 +7,9 @@ from urllib.parse import quote
 
 import orjson
 
-from core.errors import NotAcceptable
-from objstore_swift import listings
-from objstore_swift.request import Request
+from objstore_api.swift import listings
+from objstore_api.swift.request import Request
+from objstore_core.base.errors import NotAcceptable
 
 
 def media_type(request: Request) -> str:

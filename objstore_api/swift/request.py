@@ -9,7 +9,8 @@ from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, unquote_to_bytes
 from uuid import UUID
 
-from core.errors import (
+from objects.access.requester import Requester
+from objstore_core.base.errors import (
     EntityTooLarge,
     InvalidArgument,
     InvalidRequest,
@@ -18,12 +19,11 @@ from core.errors import (
     PreconditionFailed,
     RequestHeaderSectionTooLarge,
 )
-from core.io.incoming import Incoming, Receive, Watch, gathered
-from core.io.streams import EMPTY, Body
-from core.io.unannounced import announced
-from core.names import random_hex
-from objects.access.requester import Requester
-from tenants.principal import Caller
+from objstore_core.base.io.incoming import Incoming, Receive, Watch, gathered
+from objstore_core.base.io.streams import EMPTY, Body
+from objstore_core.base.io.unannounced import announced
+from objstore_core.base.names import random_hex
+from objstore_core.tenants.principal import Caller
 
 ACCOUNT_PREFIX = "AUTH_"
 

@@ -11,10 +11,10 @@ from typing import Protocol
 from urllib.parse import quote
 from uuid import UUID
 
-from core import errors
-from core.errors import StoreError
-from core.names import made_at
-from objstore_swift.request import Request
+from objstore_api.swift.request import Request
+from objstore_core.base import errors
+from objstore_core.base.errors import StoreError
+from objstore_core.base.names import made_at
 
 HTML = "text/html; charset=UTF-8"
 

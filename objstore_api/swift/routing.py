@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from core import request_context
-from core.errors import (
-    MethodNotAllowed,
-    NoSuchEntity,
-    PreconditionFailed,
-)
 from objects.services import admission
 from objects.services.containers import accounts as account_service
 from objects.services.containers import containers as container_service
 from objects.store import Store
-from objstore_swift import capabilities, cors, temp_urls, tokens
-from objstore_swift.handlers import accounts, containers, copying, deleting, reading, writing
-from objstore_swift.request import ACCOUNT_PREFIX, Operation, Request
-from objstore_swift.response import Response
+from objstore_api.swift import capabilities, cors, temp_urls, tokens
+from objstore_api.swift.handlers import accounts, containers, copying, deleting, reading, writing
+from objstore_api.swift.request import ACCOUNT_PREFIX, Operation, Request
+from objstore_api.swift.response import Response
+from objstore_core.base import request_context
+from objstore_core.base.errors import (
+    MethodNotAllowed,
+    NoSuchEntity,
+    PreconditionFailed,
+)
 
 Route = tuple[str, Callable[[Request, Store], Awaitable[Response]]]
 

@@ -9,14 +9,14 @@ from datetime import UTC, datetime
 from ipaddress import ip_address, ip_network
 from urllib.parse import quote
 
-from core import clock
-from core.errors import AccessDenied, InvalidArgument
 from objects.services.containers import accounts
 from objects.store import Store
 from objects.values.conditions import http_date
-from objstore_swift import tokens
-from objstore_swift.request import Request
-from objstore_swift.response import Response
+from objstore_api.swift import tokens
+from objstore_api.swift.request import Request
+from objstore_api.swift.response import Response
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, InvalidArgument
 
 METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")
 DIGESTS = {40: "sha1", 64: "sha256", 128: "sha512"}

@@ -9,14 +9,14 @@ from __future__ import annotations
 import hmac
 import re
 
-from core import clock
-from core.errors import InvalidAccessKeyId
 from objects.metadata.found import Question
 from objects.services import admission
 from objects.store import Store
-from objstore_swift.request import ACCOUNT_PREFIX, Request
-from objstore_swift.response import Response
-from tenants.principal import Caller, is_access_key
+from objstore_api.swift.request import ACCOUNT_PREFIX, Request
+from objstore_api.swift.response import Response
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidAccessKeyId
+from objstore_core.tenants.principal import Caller, is_access_key
 
 _TOKEN = re.compile(r"AUTH_tk([0-9a-f]{64})([0-9]{10})(.+)")
 _HOST = re.compile(r"[-A-Za-z0-9._:\[\]]+")

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 
-from core.names import MAX_KEY_BYTES
 from objects.metadata.found import VersionView
 from objects.services.large_objects.segments import Segment
+from objstore_core.base.names import MAX_KEY_BYTES
 
 _MARK = "/.objstore-segment-"
 _NAME = re.compile(rf"(.+){re.escape(_MARK)}([0-9a-f]{{32}})", re.DOTALL)

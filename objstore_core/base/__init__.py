@@ -1,1 +1,1 @@
-"""Words everybody shares: plain Python, no framework, no floor below."""
+"""Settings, errors, I/O and other basics that need no framework."""

@@ -21,9 +21,9 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any, get_type_hints
 
-from core.errors import ConfigurationError
-from core.settings import values as text
-from core.settings.sources import CONFIG_VARIABLE, RawValue, Setting, merge_sources
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings import values as text
+from objstore_core.base.settings.sources import CONFIG_VARIABLE, RawValue, Setting, merge_sources
 
 # A size no object reaches: `inline_from = never`.
 NEVER = text.NEVER

@@ -16,11 +16,11 @@ from pathlib import Path
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from core import key_files
-from core.config import config
-from core.errors import BadFormat
-from core.io.files import create_durably
-from core.key_files import KeyFile, Kind, WatchedKeyFile
+from objstore_core.base import key_files
+from objstore_core.base.config import config
+from objstore_core.base.errors import BadFormat
+from objstore_core.base.io.files import create_durably
+from objstore_core.base.key_files import KeyFile, Kind, WatchedKeyFile
 
 _VERSION = b"\x01"
 _NONCE = 12

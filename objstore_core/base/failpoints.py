@@ -25,8 +25,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from time import monotonic
 
-from core.config import config
-from core.errors import FailpointRaised
+from objstore_core.base.config import config
+from objstore_core.base.errors import FailpointRaised
 
 _LOOK_EVERY_S = 0.2
 

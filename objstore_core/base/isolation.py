@@ -1,7 +1,8 @@
 """Pins our top-level packages to the directory that they were installed in.
 
-The packages that have entry points call `pin_packages` when they are imported. Every other name,
-such as that of a user's storage backend, is still looked up on `sys.path`.
+Some have common names, such as `objects` and `workers`, which a user's project may have too. The
+packages that have entry points call `pin_packages` when they are imported. Every other name, such
+as that of a user's storage backend, is still looked up on `sys.path`.
 """
 
 from __future__ import annotations
@@ -12,17 +13,18 @@ from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from types import ModuleType
 
-ROOT = Path(__file__).absolute().parents[1]
+ROOT = Path(__file__).absolute().parents[2]
 # Listed, because ROOT may be a site-packages directory that holds other distributions too.
 PACKAGES = frozenset(
     {
-        "activity", "buckets", "core", "dashboard", "jobs", "journal", "kms", "objects",
-        "objstore_backup", "objstore_cdn", "objstore_django", "objstore_events", "objstore_imports",
-        "objstore_graphql", "objstore_inventory", "objstore_namespace",
-        "objstore_select", "objstore_site",
-        "objstore_swift", "replication", "rest", "s3", "storage_nodes", "tenants", "workers",
+        "objstore_site", "objstore_api", "workers", "objstore_features",
+        "objects", "buckets", "storage_nodes", "objstore_core",
     }
 )  # fmt: skip
+_RUN_PINNED = (
+    f"import runpy, sys, {__name__} as isolation; isolation.pin_packages();"
+    " runpy.run_module(sys.argv.pop(1), run_name='__main__', alter_sys=True)"
+)
 
 
 class _PinnedFinder:
@@ -40,9 +42,11 @@ def pin_packages() -> None:
 
 
 def python_command(module: str) -> list[str]:
-    """The command that runs a module of `objstore_site` in a child process.
+    """The command that runs one of our modules in a child process.
 
     The child imports nothing from its working directory, unless that is where our packages are.
     """
     is_in_root = Path().samefile(ROOT)
-    return [sys.executable, *([] if is_in_root else ["-P"]), "-m", module]
+    # With -m, a user's `objects` on PYTHONPATH would be imported before anything could pin ours.
+    run = ["-m"] if module.startswith("objstore_") else ["-c", _RUN_PINNED]
+    return [sys.executable, *([] if is_in_root else ["-P"]), *run, module]

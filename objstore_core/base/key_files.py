@@ -18,8 +18,8 @@ from time import monotonic
 from typing import Any
 from uuid import UUID
 
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
 
 KEY_BYTES = 32
 # A running process notices a changed file within this time.

@@ -21,7 +21,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
-from core.errors import InvalidArgument, SlowDown
+from objstore_core.base.errors import InvalidArgument, SlowDown
 
 ARGON2_AES_GCM, ARGON2_CHACHA20, PBKDF2_AES_GCM = 0, 1, 2
 MAX_WAITING = 32

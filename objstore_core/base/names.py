@@ -11,8 +11,8 @@ import threading
 from datetime import UTC, datetime
 from uuid import UUID
 
-from core import clock
-from core.errors import InvalidBucketName, InvalidURI, KeyTooLongError
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidBucketName, InvalidURI, KeyTooLongError
 
 MAX_KEY_BYTES = 1024
 # Answered by the gateway itself, for load balancers.

@@ -1,6 +1,6 @@
 """What every layer may know about the namespace that this cell has joined.
 
-`objstore_namespace.membership` keeps it up to date in the processes that serve requests.
+`objstore_features.namespace.membership` keeps it up to date in the processes that serve requests.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from core.errors import InvalidRange
+from objstore_core.base.errors import InvalidRange
 
 # No size has more digits; int() of a longer text would cost time in proportion to its square.
 _MAX_DIGITS = 20

@@ -7,10 +7,10 @@ import ssl
 from pathlib import Path
 from typing import NoReturn
 
-from core.config import Tls
-from core.errors import ConfigurationError
+from objstore_core.base.config import Tls
+from objstore_core.base.errors import ConfigurationError
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("core.tls")
 
 
 def server_context(settings: Tls) -> ssl.SSLContext | None:

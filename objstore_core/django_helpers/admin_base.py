@@ -16,7 +16,7 @@ from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.crypto import salted_hmac
 
-from objstore_django import trail
+from objstore_core.django_helpers import trail
 
 # What Django's filters append to the name of their field.
 _ASKED = ("", "__exact", "__id__exact", "__isnull", "__gte", "__lt")

@@ -20,7 +20,7 @@ from django.db.models import Model, Q, QuerySet
 from django.http import HttpRequest
 from django.utils.functional import cached_property
 
-from objstore_django.admin_base import ReadOnlyAdmin
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
 
 # A filtered list is counted this far and no further.
 _COUNTED = 10_000

@@ -26,10 +26,10 @@ from django.db import OperationalError, ProgrammingError
 from django.utils.module_loading import import_string
 from psycopg.errors import UndefinedFunction, UndefinedTable
 
-from core.errors import StoreError
-from core.names import new_id
-from core.request_context import RequestContext, acting_as
-from core.version import VERSION
+from objstore_core.base.errors import StoreError
+from objstore_core.base.names import new_id
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.base.version import VERSION
 
 # Whom the audit trail names for what a command does.
 ACTOR = "command line"

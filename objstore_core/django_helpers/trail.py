@@ -1,6 +1,7 @@
 """What operators did, for the audit trail.
 
-Here: saying it. Not here: keeping it; the floor above does (tenants.audit), which hears of it here.
+Here: saying it. Not here: keeping it; the floor above does (objstore_core.tenants.audit), which
+hears of it here.
 """
 
 from __future__ import annotations

@@ -9,11 +9,11 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from jobs import control
-from jobs.catalogue import FAMILIES
-from jobs.models import Job, JobDone, JobFamily
-from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from objstore_django.admin_lists import KnownValues, LongList
+from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from objstore_core.django_helpers.admin_lists import KnownValues, LongList
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.models import Job, JobDone, JobFamily
 
 
 class FamilyFilter(KnownValues):

@@ -6,13 +6,13 @@ from django.apps import AppConfig
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from core.db.conninfo import reapply_options
+from objstore_core.base.db.conninfo import reapply_options
 
 
 class JobsConfig(AppConfig):
     """Work owed."""
 
-    name = "jobs"
+    name = "objstore_core.jobs"
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:

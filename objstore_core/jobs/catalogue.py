@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from core.config import config
+from objstore_core.base.config import config
 
 FAMILIES: dict[str, Family] = {}
 

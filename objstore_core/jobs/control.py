@@ -13,11 +13,20 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.db.models.functions import Now
 
-from jobs import queries
-from jobs.catalogue import FAMILIES, Family
-from jobs.enqueue import enqueue
-from jobs.models import CANCELLED, FAILED, LEASED, PAUSED, READY, Job, JobDone, JobFamily
-from objstore_django import statements, trail
+from objstore_core.django_helpers import statements, trail
+from objstore_core.jobs import queries
+from objstore_core.jobs.catalogue import FAMILIES, Family
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import (
+    CANCELLED,
+    FAILED,
+    LEASED,
+    PAUSED,
+    READY,
+    Job,
+    JobDone,
+    JobFamily,
+)
 
 # An entry of the audit trail names so many jobs; of more it tells the number.
 _NAMED = 100

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db import connection
 
-from jobs.catalogue import Family
+from objstore_core.jobs.catalogue import Family
 
 
 def enqueue(

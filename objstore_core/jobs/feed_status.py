@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 # Shorter waits are ordinary commits in flight.
 _BLOCKED_AFTER_S = 5.0

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from django.db import transaction
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 _ADD = """
 INSERT INTO journal_placement AS known (kind, drives, last_number) VALUES (%s, %s::integer[], %s)

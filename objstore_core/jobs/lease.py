@@ -14,13 +14,13 @@ from uuid import UUID
 
 from django.db import transaction
 
-from core import clock
-from core.errors import LeaseLost
-from jobs import queries
-from jobs.catalogue import FAMILIES, Family
-from jobs.models import CANCELLED, DONE, FAILED, PAUSED
-from jobs.step import Step
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import LeaseLost
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import queries
+from objstore_core.jobs.catalogue import FAMILIES, Family
+from objstore_core.jobs.models import CANCELLED, DONE, FAILED, PAUSED
+from objstore_core.jobs.step import Step
 
 
 @dataclass(kw_only=True)

@@ -12,7 +12,7 @@ from django.db import models
 from django.db.models import F, Q
 from django.db.models.functions import Now
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 
 READY = "ready"
 LEASED = "leased"
@@ -163,7 +163,7 @@ class Change(models.Model):
 
 
 class FeedCursor(models.Model):
-    """The last change that a consumer has acknowledged. Written by `journal.feed`."""
+    """The last change that a consumer has acknowledged. Written by `storage_nodes.journal.feed`."""
 
     ACTIVE = "active"
     RESYNCING = "resyncing"

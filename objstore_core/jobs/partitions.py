@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 BY_DAY = ("change", "usage_delta", "job_done")
 DAYS_AHEAD = 3

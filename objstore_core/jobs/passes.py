@@ -8,12 +8,12 @@ from uuid import UUID
 
 from django.db import transaction
 
-from core.errors import InvalidArgument, OperationAborted
-from jobs import queries
-from jobs.catalogue import FAMILIES
-from jobs.enqueue import enqueue
-from jobs.models import DONE, FAILED, PAUSED, Job, JobDone, JobFamily
-from objstore_django import trail
+from objstore_core.base.errors import InvalidArgument, OperationAborted
+from objstore_core.django_helpers import trail
+from objstore_core.jobs import queries
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import DONE, FAILED, PAUSED, Job, JobDone, JobFamily
 
 _POLL_S = 0.25
 

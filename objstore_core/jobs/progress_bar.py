@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tqdm import tqdm
 
-from jobs import passes
-from jobs.models import Job, JobDone
+from objstore_core.jobs import passes
+from objstore_core.jobs.models import Job, JobDone
 
 
 def wait_with_progress(job: Job) -> JobDone:

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from jobs.catalogue import Family
-from jobs.models import Job, JobDone
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import Family
+from objstore_core.jobs.models import Job, JobDone
 
 _COLUMNS = [field.column for field in Job._meta.concrete_fields if hasattr(JobDone, field.name)]
 _LIST = ", ".join(f'"{column}"' for column in _COLUMNS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from jobs.catalogue import LONGEST_WAIT_S
+from objstore_core.jobs.catalogue import LONGEST_WAIT_S
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

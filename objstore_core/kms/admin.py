@@ -8,10 +8,10 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from core.errors import StoreError
-from kms import control
-from kms.models import KmsKey
-from objstore_django.admin_base import ReadOnlyAdmin, actor
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin, actor
+from objstore_core.kms import control
+from objstore_core.kms.models import KmsKey
 
 
 @admin.register(KmsKey)

@@ -12,23 +12,30 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.db.models import Q, QuerySet
 
-from core import clock
-from core.config import config
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     EntityAlreadyExists,
     InvalidArgument,
     KMSUnavailableException,
     NoSuchEntity,
     OperationAborted,
 )
-from core.io import deadline
-from jobs.catalogue import REWRAP
-from jobs.enqueue import enqueue
-from kms.keyring import CACHE_S, not_found
-from kms.models import KmsKey
-from kms.names import DEFAULT_KEY, KEY_NAME, name_of
-from kms.providers.base import LOCAL, PROVIDERS, Provider, ProviderError, destination, provider
-from tenants import accounts, audit
+from objstore_core.base.io import deadline
+from objstore_core.jobs.catalogue import REWRAP
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.kms.keyring import CACHE_S, not_found
+from objstore_core.kms.models import KmsKey
+from objstore_core.kms.names import DEFAULT_KEY, KEY_NAME, name_of
+from objstore_core.kms.providers.base import (
+    LOCAL,
+    PROVIDERS,
+    Provider,
+    ProviderError,
+    destination,
+    provider,
+)
+from objstore_core.tenants import accounts, audit
 
 T = TypeVar("T")
 

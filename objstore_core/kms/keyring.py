@@ -10,14 +10,18 @@ from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 from uuid import UUID
 
-from core import clock
-from core.db.pools import MISC, Lanes
-from core.errors import KMSDisabledException, KMSNotFoundException, KMSUnavailableException
-from core.io import deadline
-from core.observability import metrics
-from kms.providers.base import LOCAL, Provider, ProviderError, destination, provider
+from objstore_core.base import clock
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.errors import (
+    KMSDisabledException,
+    KMSNotFoundException,
+    KMSUnavailableException,
+)
+from objstore_core.base.io import deadline
+from objstore_core.base.observability import metrics
+from objstore_core.kms.providers.base import LOCAL, Provider, ProviderError, destination, provider
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("kms.keyring")
 
 T = TypeVar("T")
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from core.errors import MalformedPolicyDocument
-from tenants.policy.parser import VERSIONS
+from objstore_core.base.errors import MalformedPolicyDocument
+from objstore_core.tenants.policy.parser import VERSIONS
 
 ALLOW_ALL: dict[str, Any] = {
     "Version": VERSIONS[0],

@@ -12,11 +12,11 @@ from dataclasses import dataclass
 
 from django.db import IntegrityError, transaction
 
-from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
-from core.names import random_hex
-from tenants import access, audit, credentials
-from tenants.models import AccountUser, Tenant
-from tenants.values import Issued, TenantView, UserView
+from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.base.names import random_hex
+from objstore_core.tenants import access, audit, credentials
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.values import Issued, TenantView, UserView
 
 ROOT = "root"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@ -]{0,62}[A-Za-z0-9]|[A-Za-z0-9]")

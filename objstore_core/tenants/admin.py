@@ -13,12 +13,12 @@ from django.contrib import admin
 from django.db.models import JSONField, QuerySet
 from django.http import HttpRequest
 
-from core.errors import StoreError
-from objstore_django.admin_base import KeptAdmin, ReadOnlyAdmin, actor
-from objstore_django.admin_lists import LongList
-from tenants import accounts, second_factor, tokens
-from tenants.iam.models import ServiceAccount
-from tenants.models import (
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, actor
+from objstore_core.django_helpers.admin_lists import LongList
+from objstore_core.tenants import accounts, second_factor, tokens
+from objstore_core.tenants.iam.models import ServiceAccount
+from objstore_core.tenants.models import (
     AccessKey,
     AccountUser,
     ApiToken,
@@ -27,7 +27,7 @@ from tenants.models import (
     SecondFactor,
     Tenant,
 )
-from tenants.policy.parser import validate_user_policy
+from objstore_core.tenants.policy.parser import validate_user_policy
 
 
 class _TenantForm(forms.ModelForm):  # type: ignore[type-arg]  # Django's own is not generic
@@ -83,7 +83,8 @@ class TenantAdmin(KeptAdmin):
     list_display = ("name", "account_id", "email", "suspended", "created")
     list_filter = ("suspended", "created")
     search_fields = ("name", "account_id", "canonical_id", "email", "display_name")
-    # `dashboard.admin_site` edits these through the service, which takes the buckets' locks.
+    # `objstore_api.dashboard.admin_site` edits these through the service, which takes the buckets'
+    # locks.
     exclude = ("quota_bytes", "quota_objects", "rate_limit")
     readonly_fields = (
         "id",

@@ -7,8 +7,8 @@ from uuid import UUID
 
 from django.dispatch import receiver
 
-from objstore_django import trail
-from tenants.models import Audit
+from objstore_core.django_helpers import trail
+from objstore_core.tenants.models import Audit
 
 
 def record(

@@ -8,13 +8,13 @@ from typing import Any
 
 from django.db import connection
 
-from tenants.access import grant
-from tenants.iam.compiled import with_iam
-from tenants.keyring import Keyring, keyring
-from tenants.models import AccountUser
-from tenants.policy.parser import ARN_PREFIX, compile_policy
-from tenants.policy.statements import Policy
-from tenants.principal import Caller, RateLimit
+from objstore_core.tenants.access import grant
+from objstore_core.tenants.iam.compiled import with_iam
+from objstore_core.tenants.keyring import Keyring, keyring
+from objstore_core.tenants.models import AccountUser
+from objstore_core.tenants.policy.parser import ARN_PREFIX, compile_policy
+from objstore_core.tenants.policy.statements import Policy
+from objstore_core.tenants.principal import Caller, RateLimit
 
 # Starts with the revisions of the credential, its user and its tenant. Temporary credentials have
 # the rate limit of the key that they came from.

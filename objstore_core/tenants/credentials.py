@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 
 from django.db import IntegrityError, transaction
 
-from core import clock
-from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
-from tenants import audit
-from tenants.iam.models import IamSession, ServiceAccount
-from tenants.keyring import keyring
-from tenants.models import AccessKey, AccountUser, Audit, KeyUse
-from tenants.values import Issued, KeyView
+from objstore_core.base import clock
+from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.tenants import audit
+from objstore_core.tenants.iam.models import IamSession, ServiceAccount
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccessKey, AccountUser, Audit, KeyUse
+from objstore_core.tenants.values import Issued, KeyView
 
 # Base 32 as AWS writes it: nothing that looks like something else.
 _ID_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"

@@ -1,4 +1,6 @@
-"""A principal on whose behalf background work runs. `tenants.iam.delegating` makes and loads it."""
+"""A principal on whose behalf background work runs. `objstore_core.tenants.iam.delegating` makes
+and loads it.
+"""
 
 from __future__ import annotations
 

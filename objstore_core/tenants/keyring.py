@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from core import crypto
-from core.config import config
-from core.errors import BadFormat, ConfigurationError
-from tenants.models import AccessKey
+from objstore_core.base import crypto
+from objstore_core.base.config import config
+from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.tenants.models import AccessKey
 
 
 class Keyring:

@@ -10,11 +10,11 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Model
 
-from core.errors import InvalidArgument
-from core.settings import values
-from objstore_django import statements
-from tenants import audit
-from tenants.models import AccessKey, Tenant
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.settings import values
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import AccessKey, Tenant
 
 Changes = Mapping[str, int | None]
 

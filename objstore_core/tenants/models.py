@@ -13,8 +13,8 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django_otp.models import Device
 
-from core.names import new_id
-from tenants.iam.models import PolicyHolder, iam_arn
+from objstore_core.base.names import new_id
+from objstore_core.tenants.iam.models import PolicyHolder, iam_arn
 
 
 class Tenant(models.Model):
@@ -213,7 +213,9 @@ class ConsoleAccount(models.Model):
 
 
 class SecondFactor(Device):
-    """A console user's authenticator app; `tenants.second_factor` checks its codes."""
+    """A console user's authenticator app; `objstore_core.tenants.second_factor` checks its
+    codes.
+    """
 
     user = models.OneToOneField("auth.User", on_delete=models.CASCADE)
     secret = models.BinaryField(editable=False)

@@ -15,9 +15,9 @@ from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
-from core.errors import InvalidToken
-from tenants.policy.statements import EVERYONE, Policy
-from tenants.policy.tags import tag_keys
+from objstore_core.base.errors import InvalidToken
+from objstore_core.tenants.policy.statements import EVERYONE, Policy
+from objstore_core.tenants.policy.tags import tag_keys
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

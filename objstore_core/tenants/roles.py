@@ -9,11 +9,19 @@ from datetime import datetime
 from django.contrib.auth.models import User
 from django.db.models import QuerySet
 
-from core.config import config
-from core.errors import AccessDenied, AccountProblem, NoSuchEntity
-from tenants import accounts
-from tenants.models import AccessKey, AccountUser, ApiToken, Audit, ConsoleAccount, Role, Tenant
-from tenants.principal import console_credential, token_credential
+from objstore_core.base.config import config
+from objstore_core.base.errors import AccessDenied, AccountProblem, NoSuchEntity
+from objstore_core.tenants import accounts
+from objstore_core.tenants.models import (
+    AccessKey,
+    AccountUser,
+    ApiToken,
+    Audit,
+    ConsoleAccount,
+    Role,
+    Tenant,
+)
+from objstore_core.tenants.principal import console_credential, token_credential
 
 _ASCENDING: Sequence[str] = (Role.TENANT_USER, Role.TENANT_ADMIN, Role.OPERATOR)
 
@@ -25,7 +33,8 @@ class Identity:
     source: ApiToken | User
     role: str
     user: AccountUser | None
-    # The condition keys of the request's connection, for `tenants.administration.denials`.
+    # The condition keys of the request's connection, for
+    # `objstore_core.tenants.administration.denials`.
     request_keys: Mapping[str, Sequence[str]] = field(default_factory=dict, compare=False)
 
     def __post_init__(self) -> None:

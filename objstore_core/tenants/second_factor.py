@@ -17,12 +17,12 @@ from django.db import IntegrityError, transaction
 from django.http import HttpRequest
 from django_otp.oath import TOTP
 
-from core import clock, crypto
-from core.config import config
-from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
-from tenants import audit
-from tenants.keyring import keyring
-from tenants.models import ConsoleAccount, Role, SecondFactor
+from objstore_core.base import clock, crypto
+from objstore_core.base.config import config
+from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.tenants import audit
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import ConsoleAccount, Role, SecondFactor
 
 RECOVERY_CODES = 10
 CODE_REFUSED = "Enter a current, unused code from your authenticator app, or a recovery code."

@@ -9,12 +9,12 @@ from datetime import datetime
 
 from django.db import transaction
 
-from core import clock
-from core.errors import ValidationError
-from core.names import is_bucket_name
-from tenants import audit
-from tenants.access import GRANTS
-from tenants.models import AccountUser, ApiToken, Role
+from objstore_core.base import clock
+from objstore_core.base.errors import ValidationError
+from objstore_core.base.names import is_bucket_name
+from objstore_core.tenants import audit
+from objstore_core.tenants.access import GRANTS
+from objstore_core.tenants.models import AccountUser, ApiToken, Role
 
 SCOPES = tuple(GRANTS)
 MAX_NAME_LENGTH = 128

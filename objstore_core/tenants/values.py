@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from tenants.models import AccessKey, AccountUser, Tenant
+from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 
 
 @dataclass(frozen=True, kw_only=True)

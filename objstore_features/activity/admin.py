@@ -2,9 +2,15 @@
 
 from django.contrib import admin
 
-from activity.models import CapacitySample, DailyTraffic, FailedRequest, RequestWatch, TrafficSample
-from objstore_django.admin_base import ReadOnlyAdmin
-from tenants.models import KeyUse
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_core.tenants.models import KeyUse
+from objstore_features.activity.models import (
+    CapacitySample,
+    DailyTraffic,
+    FailedRequest,
+    RequestWatch,
+    TrafficSample,
+)
 
 
 @admin.register(FailedRequest)

@@ -4,5 +4,5 @@ from django.apps import AppConfig
 
 
 class ActivityConfig(AppConfig):
-    name = "activity"
+    name = "objstore_features.activity"
     verbose_name = "Traffic and capacity"

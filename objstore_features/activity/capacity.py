@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from statistics import linear_regression
 
-from activity.models import CapacitySample
-from core import clock
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_features.activity.models import CapacitySample
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.redundancy import LOST
 

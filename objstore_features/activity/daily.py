@@ -11,10 +11,10 @@ from typing import Any
 
 from django.db.models import F, OuterRef, Q, QuerySet, Subquery, Sum, TextField, Value
 
-from activity.models import DailyTraffic
-from core import clock
-from core.errors import InvalidArgument
-from tenants.models import Tenant
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.models import Tenant
+from objstore_features.activity.models import DailyTraffic
 
 # Whole months are kept, besides the current one.
 KEPT_MONTHS = 13

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from core import clock
-from core.errors import StoreError
-from core.signing.comparison import redact
-from tenants.principal import Caller
+from objstore_core.base import clock
+from objstore_core.base.errors import StoreError
+from objstore_core.base.signing.comparison import redact
+from objstore_core.tenants.principal import Caller
 
 MAX_SIGNED_TEXT_LENGTH = 8192
 

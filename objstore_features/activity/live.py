@@ -1,4 +1,5 @@
-"""Hands one process's latest requests to those who watch them (`activity.watches`).
+"""Hands one process's latest requests to those who watch them
+(`objstore_features.activity.watches`).
 
 Requests stay in memory for a second. Nothing is written unless somebody is watching.
 """
@@ -16,9 +17,9 @@ from uuid import UUID
 import orjson
 
 from buckets.values import BucketView
-from core import clock
+from objstore_core.base import clock
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("activity.live")
 
 PUBLISH_EVERY_S = 1.0
 BUFFERED_REQUESTS = 5000

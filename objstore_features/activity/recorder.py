@@ -17,11 +17,11 @@ from uuid import UUID
 
 import orjson
 
-from activity.live import Execute, LiveRequests, storable
 from buckets.values import BucketView
-from core import clock
+from objstore_core.base import clock
+from objstore_features.activity.live import Execute, LiveRequests, storable
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("activity.recorder")
 
 WHOLE_STORE = UUID(int=0)
 # Upper bounds from 0.5 ms to 131 s; one more bucket takes the rest. Stored rows depend on them.
@@ -51,7 +51,7 @@ class Failure:
     request_id: str
     at: datetime = field(default_factory=clock.now)
     count: int = 1
-    # See `activity.explanations`.
+    # See `objstore_features.activity.explanations`.
     explanation: dict[str, Any] = field(default_factory=dict)
 
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from activity import watches
-from activity.models import FailedRequest, TrafficSample
-from activity.recorder import KEPT_STEPS, LATENCY_BOUNDS_S, STEPS_S
-from core import clock
+from objstore_core.base import clock
+from objstore_features.activity import watches
+from objstore_features.activity.models import FailedRequest, TrafficSample
+from objstore_features.activity.recorder import KEPT_STEPS, LATENCY_BOUNDS_S, STEPS_S
 
 FAILURE_RETENTION = timedelta(days=7)
 

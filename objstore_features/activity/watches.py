@@ -8,10 +8,10 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models.functions import Now
 
-from activity.live import MAX_WATCHES
-from activity.models import RequestWatch
-from core.errors import InvalidArgument, SlowDown
-from objstore_django import statements
+from objstore_core.base.errors import InvalidArgument, SlowDown
+from objstore_core.django_helpers import statements
+from objstore_features.activity.live import MAX_WATCHES
+from objstore_features.activity.models import RequestWatch
 
 LIFETIME = timedelta(seconds=30)
 MAX_WATCHES_PER_TENANT = 4

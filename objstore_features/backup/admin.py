@@ -2,8 +2,8 @@
 
 from django.contrib import admin
 
-from objstore_backup.models import Backup, BackupSettings, BackupState
-from objstore_django.admin_base import ReadOnlyAdmin
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_features.backup.models import Backup, BackupSettings, BackupState
 
 
 @admin.register(Backup)

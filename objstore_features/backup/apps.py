@@ -4,5 +4,6 @@ from django.apps import AppConfig
 
 
 class BackupConfig(AppConfig):
-    name = "objstore_backup"
+    name = "objstore_features.backup"
+    label = "objstore_backup"
     verbose_name = "Database backups"

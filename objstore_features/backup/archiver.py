@@ -10,19 +10,19 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator
 
-from core.config import config
-from core.errors import BackupError, BackupToolFailed, StoreError
-from objstore_backup import envelope, names, scratch, timelines
-from objstore_backup.destinations.base import Check, Destination
-from objstore_backup.destinations.opening import open_destination
-from objstore_backup.models import Backup, BackupState
-from objstore_backup.names import WalRange
-from objstore_backup.postgres import primary as primaries
-from objstore_backup.postgres import programs
-from objstore_backup.postgres.primary import Primary
-from objstore_backup.settings import effective
+from objstore_core.base.config import config
+from objstore_core.base.errors import BackupError, BackupToolFailed, StoreError
+from objstore_features.backup import envelope, names, scratch, timelines
+from objstore_features.backup.destinations.base import Check, Destination
+from objstore_features.backup.destinations.opening import open_destination
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.names import WalRange
+from objstore_features.backup.postgres import primary as primaries
+from objstore_features.backup.postgres import programs
+from objstore_features.backup.postgres.primary import Primary
+from objstore_features.backup.settings import effective
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_backup.archiver")
 
 LOCK = "wal"
 # Bounds the scratch space.

@@ -11,17 +11,17 @@ from django.db import DatabaseError
 from django.db.models import F
 from django.db.models.functions import Now
 
-from core.errors import BackupError, BackupUnavailable, StoreError
-from jobs.step import NotYet
-from objstore_backup import archiver, envelope, maintenance, names, restore_test
-from objstore_backup.catalog import Entry, Manifest
-from objstore_backup.destinations.base import Check, Destination
-from objstore_backup.destinations.opening import open_destination
-from objstore_backup.models import Backup, BackupState
-from objstore_backup.postgres import primary as primaries
-from objstore_backup.postgres import programs
-from objstore_backup.postgres.primary import Primary
-from objstore_backup.settings import effective
+from objstore_core.base.errors import BackupError, BackupUnavailable, StoreError
+from objstore_core.jobs.step import NotYet
+from objstore_features.backup import archiver, envelope, maintenance, names, restore_test
+from objstore_features.backup.catalog import Entry, Manifest
+from objstore_features.backup.destinations.base import Check, Destination
+from objstore_features.backup.destinations.opening import open_destination
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.postgres import primary as primaries
+from objstore_features.backup.postgres import programs
+from objstore_features.backup.postgres.primary import Primary
+from objstore_features.backup.settings import effective
 
 LOCK_WAIT_S = 3600.0
 # The first checkpoint may take long on a busy server.

@@ -12,11 +12,11 @@ from typing import Any
 
 import msgspec
 
-from core.errors import BackupDamaged, BackupError
-from objstore_backup import envelope, names, timelines
-from objstore_backup.destinations.base import Destination
-from objstore_backup.names import WalRange
-from objstore_backup.timelines import Span
+from objstore_core.base.errors import BackupDamaged, BackupError
+from objstore_features.backup import envelope, names, timelines
+from objstore_features.backup.destinations.base import Destination
+from objstore_features.backup.names import WalRange
+from objstore_features.backup.timelines import Span
 
 VERIFIED, UNTESTED, FAILED, INCOMPLETE = "verified", "untested", "failed", "incomplete"
 

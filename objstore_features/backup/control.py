@@ -11,20 +11,20 @@ from typing import Any
 from django.db import transaction
 
 from buckets.models import Bucket
-from core import crypto
-from core.errors import BackupError, InvalidArgument, InvalidRequest, OperationAborted
-from core.io import deadline
-from jobs.catalogue import BACKUP
-from jobs.enqueue import enqueue
-from jobs.models import LEASED, READY, Job, JobFamily
 from objects.tiers import options, probe
-from objstore_backup import settings, status
-from objstore_backup.destinations.drives import DRIVES, ClusterDrives
-from objstore_backup.destinations.opening import storage_destination
-from objstore_backup.models import Backup, BackupSettings, BackupState
-from tenants import audit
-from tenants.keyring import keyring
-from tenants.models import AccessKey
+from objstore_core.base import crypto
+from objstore_core.base.errors import BackupError, InvalidArgument, InvalidRequest, OperationAborted
+from objstore_core.base.io import deadline
+from objstore_core.jobs.catalogue import BACKUP
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import LEASED, READY, Job, JobFamily
+from objstore_core.tenants import audit
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccessKey
+from objstore_features.backup import settings, status
+from objstore_features.backup.destinations.drives import DRIVES, ClusterDrives
+from objstore_features.backup.destinations.opening import storage_destination
+from objstore_features.backup.models import Backup, BackupSettings, BackupState
 
 # The subject of a `backup` job that takes a base backup whether or not one is due.
 REQUESTED = "requested"

@@ -10,9 +10,9 @@ from hashlib import sha256
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from core import crypto
-from core.config import config
-from core.errors import BackupDamaged, BackupError, BadFormat
+from objstore_core.base import crypto
+from objstore_core.base.config import config
+from objstore_core.base.errors import BackupDamaged, BackupError, BadFormat
 
 # Larger streams are split, so that no file has to be streamed.
 MAX_CONTENT_BYTES = 8 << 20

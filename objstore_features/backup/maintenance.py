@@ -7,14 +7,14 @@ from contextlib import suppress
 from django.db import transaction
 from django.db.models.functions import Now
 
-from core.errors import BackupDamaged
-from objstore_backup import catalog as catalogs
-from objstore_backup import envelope, names, retention
-from objstore_backup.catalog import Catalog, Entry
-from objstore_backup.destinations.base import Check, Destination
-from objstore_backup.models import Backup, BackupState
-from objstore_backup.postgres.primary import Primary
-from objstore_backup.settings import effective
+from objstore_core.base.errors import BackupDamaged
+from objstore_features.backup import catalog as catalogs
+from objstore_features.backup import envelope, names, retention
+from objstore_features.backup.catalog import Catalog, Entry
+from objstore_features.backup.destinations.base import Check, Destination
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.postgres.primary import Primary
+from objstore_features.backup.settings import effective
 
 # Held by whoever writes, tests or deletes base backups.
 LOCK = "base"

@@ -13,14 +13,14 @@ from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
-from core.db.conninfo import Connection
-from core.errors import StoreError
-from jobs.catalogue import COLLECT, COLLECT_REMOTE
-from journal.rebuild import directories as drives
-from journal.rebuild.directories import Directory
-from journal.rebuild.report import Report
-from journal.rebuild.shards import Reconciler
 from objects.tiers import remote
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.errors import StoreError
+from objstore_core.jobs.catalogue import COLLECT, COLLECT_REMOTE
+from storage_nodes.journal.rebuild import directories as drives
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.shards import Reconciler
 
 MAX_LISTED = 10_000
 _PARALLEL_CHECKS = 8

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from core import clock
-from core.errors import BackupDamaged
-from objstore_backup import catalog, names
-from objstore_backup.destinations.base import Check, Destination
-from objstore_backup.postgres import recovery
+from objstore_core.base import clock
+from objstore_core.base.errors import BackupDamaged
+from objstore_features.backup import catalog, names
+from objstore_features.backup.destinations.base import Check, Destination
+from objstore_features.backup.postgres import recovery
 
 # Sequential scans, so that every page of the tables that locate the data is read and checked.
 _QUERIES = (

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from core.config import Backups
-from objstore_backup import names
-from objstore_backup.catalog import VERIFIED, Catalog, Entry
-from objstore_backup.names import WalRange
+from objstore_core.base.config import Backups
+from objstore_features.backup import names
+from objstore_features.backup.catalog import VERIFIED, Catalog, Entry
+from objstore_features.backup.names import WalRange
 
 # Backups that have never passed are better than none, but must not pile up.
 MAX_UNPROVEN = 2

@@ -5,16 +5,16 @@ from __future__ import annotations
 import logging
 from datetime import datetime, timedelta
 
-from core.errors import BackupUnavailable, StoreError
-from objstore_backup import base_backup, maintenance
-from objstore_backup.destinations.base import Check
-from objstore_backup.destinations.opening import open_destination, uses_drives
-from objstore_backup.models import Backup, BackupState
-from objstore_backup.postgres import primary as primaries
-from objstore_backup.settings import effective, saved
-from objstore_django import statements
+from objstore_core.base.errors import BackupUnavailable, StoreError
+from objstore_core.django_helpers import statements
+from objstore_features.backup import base_backup, maintenance
+from objstore_features.backup.destinations.base import Check
+from objstore_features.backup.destinations.opening import open_destination, uses_drives
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.postgres import primary as primaries
+from objstore_features.backup.settings import effective, saved
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_backup.schedule")
 
 # Between two attempts. It doubles with each failure, up to the second value.
 RETRY_S, MAX_RETRY_S = 300.0, 3600.0

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from core.config import config
-from core.errors import BackupError
+from objstore_core.base.config import config
+from objstore_core.base.errors import BackupError
 
 _PREFIX = "backup-scratch-"
 

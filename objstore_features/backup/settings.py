@@ -11,13 +11,13 @@ import logging
 from dataclasses import replace
 from typing import Any
 
-from core import crypto
-from core.config import Backups, config
-from core.errors import BackupError, BadFormat
-from core.io.files import replace_durably
-from objstore_backup.models import BackupSettings
+from objstore_core.base import crypto
+from objstore_core.base.config import Backups, config
+from objstore_core.base.errors import BackupError, BadFormat
+from objstore_core.base.io.files import replace_durably
+from objstore_features.backup.models import BackupSettings
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_backup.settings")
 
 SCHEDULE_FIELDS = ("enabled", "interval_s", "keep_s", "keep_at_most")
 COPY_FILE = "backup-saved-destination.json"

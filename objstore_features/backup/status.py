@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.observability import metrics
-from objstore_backup.models import Backup, BackupState
-from objstore_backup.settings import effective
-from objstore_django import statements
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.settings import effective
 
 OFF, UNAVAILABLE, PENDING, OK, OVERDUE = "off", "unavailable", "pending", "ok", "overdue"
 # How late a backup may be: it takes time, and is retried.

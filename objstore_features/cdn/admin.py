@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django.contrib import admin
 
-from objstore_cdn.models import Attachment, Cdn, Purge
-from objstore_django.admin_base import ReadOnlyAdmin
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_features.cdn.models import Attachment, Cdn, Purge
 
 
 @admin.register(Cdn)

@@ -4,6 +4,6 @@ from django.apps import AppConfig
 
 
 class CdnConfig(AppConfig):
-    name = "objstore_cdn"
+    name = "objstore_features.cdn"
     label = "cdn"
     verbose_name = "CDN"

@@ -9,14 +9,14 @@ from uuid import UUID
 from django.db import transaction
 
 from buckets.models import Bucket
-from core.errors import ResyncRequired
-from jobs.models import FeedCursor
-from journal import feed
-from journal.changes import Change, ObjectChange, RowChange
-from objstore_cdn import purges
-from objstore_cdn.models import Attachment, Cdn
-from objstore_cdn.purges import CONSUMER
-from objstore_django import statements
+from objstore_core.base.errors import ResyncRequired
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.cdn import purges
+from objstore_features.cdn.models import Attachment, Cdn
+from objstore_features.cdn.purges import CONSUMER
+from storage_nodes.journal import feed
+from storage_nodes.journal.changes import Change, ObjectChange, RowChange
 
 _OBJECT_REASONS = {
     "put": "written",

@@ -7,7 +7,7 @@ import json
 from dataclasses import asdict, dataclass
 from uuid import UUID
 
-from tenants.keyring import keyring
+from objstore_core.tenants.keyring import keyring
 
 # The kinds whose shipped configuration checks signed URLs before it looks in its cache.
 SELF_HOSTED = frozenset({"varnish", "nginx"})

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from urllib.parse import urlsplit
 
-from core.config import config
-from core.errors import InvalidArgument
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument
 
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"(?:{_LABEL}\.)+(?![0-9]+$){_LABEL}")

@@ -12,9 +12,9 @@ from typing import NamedTuple
 from urllib.parse import quote
 from uuid import UUID
 
-from core import clock
-from core.errors import AccessDenied
-from objstore_cdn.credentials import Credentials, are_equal, sign
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied
+from objstore_features.cdn.credentials import Credentials, are_equal, sign
 
 PARAMETER = "objstore-token"
 _TOKEN = re.compile(r"([0-9]{1,10})\.([0-9]{1,10})\.([\w-]{2,400})\.[0-9a-f.]{97}", re.ASCII)

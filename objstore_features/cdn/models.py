@@ -4,8 +4,8 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from core.names import new_id
-from tenants.models import Tenant
+from objstore_core.base.names import new_id
+from objstore_core.tenants.models import Tenant
 
 
 class Cdn(models.Model):

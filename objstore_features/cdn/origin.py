@@ -13,16 +13,16 @@ from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from uuid import UUID
 
-from core import clock
-from core.config import config
-from core.db.pools import MISC
-from core.errors import AccessDenied
 from objects.store import Store
-from objstore_cdn import links, tags
-from objstore_cdn.cacheability import NOT_SHARED
-from objstore_cdn.clients import cloudfront
-from objstore_cdn.credentials import SELF_HOSTED, Credentials, are_equal
-from objstore_cdn.links import Link
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import AccessDenied
+from objstore_features.cdn import links, tags
+from objstore_features.cdn.cacheability import NOT_SHARED
+from objstore_features.cdn.clients import cloudfront
+from objstore_features.cdn.credentials import SELF_HOSTED, Credentials, are_equal
+from objstore_features.cdn.links import Link
 
 # `TOKEN`, or `TOKEN ADDRESS SCHEME` from an edge that describes its visitor.
 HEADER = "x-objstore-cdn"

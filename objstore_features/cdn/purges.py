@@ -13,14 +13,14 @@ from django.db.models.functions import Now
 
 from buckets.configuration.website import Website
 from buckets.models import BucketDocument
-from core import clock
-from core.config import config
-from core.observability import metrics
-from jobs import feed_status
-from objstore_cdn.clients import kinds
-from objstore_cdn.clients.http import PurgeFailed
-from objstore_cdn.models import Attachment, Cdn, Purge
-from objstore_cdn.tags import Target
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.jobs import feed_status
+from objstore_features.cdn.clients import kinds
+from objstore_features.cdn.clients.http import PurgeFailed
+from objstore_features.cdn.models import Attachment, Cdn, Purge
+from objstore_features.cdn.tags import Target
 
 Scope, State = Purge.Scope, Purge.State
 

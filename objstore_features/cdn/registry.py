@@ -14,25 +14,25 @@ from django.db.models import Q, QuerySet
 from urllib3.util import parse_url
 
 from buckets.models import Bucket
-from core.errors import (
+from objstore_core.base.errors import (
     DeleteConflict,
     EntityAlreadyExists,
     InvalidArgument,
     InvalidRequest,
     NoSuchEntity,
 )
-from core.wording import counted
-from jobs.catalogue import CDN_PURGE
-from jobs.enqueue import enqueue
-from journal import feed
-from objstore_cdn import consumer, host_names, purges
-from objstore_cdn.clients import kinds
-from objstore_cdn.clients.http import PurgeFailed
-from objstore_cdn.credentials import SELF_HOSTED, Credentials
-from objstore_cdn.models import Cdn, Purge
-from objstore_cdn.tags import Target
-from objstore_django.dependents import Dependent
-from tenants import accounts, audit
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.dependents import Dependent
+from objstore_core.jobs.catalogue import CDN_PURGE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.tenants import accounts, audit
+from objstore_features.cdn import consumer, host_names, purges
+from objstore_features.cdn.clients import kinds
+from objstore_features.cdn.clients.http import PurgeFailed
+from objstore_features.cdn.credentials import SELF_HOSTED, Credentials
+from objstore_features.cdn.models import Cdn, Purge
+from objstore_features.cdn.tags import Target
+from storage_nodes.journal import feed
 
 MAX_URLS = 16
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")

@@ -10,15 +10,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from buckets.values import BucketView
-from core import clock
-from core.errors import (
-    AccessDenied,
-    EntityAlreadyExists,
-    InvalidArgument,
-    InvalidRequest,
-    NoSuchConfiguration,
-)
-from core.names import check_key
 from objects.access import authorization
 from objects.access.absence import authorize_existing
 from objects.access.parameters import NO_PARAMETERS
@@ -28,12 +19,21 @@ from objects.metadata.found import Found
 from objects.services.presign import MAX_EXPIRES_S, PresignedUrl
 from objects.store import Store
 from objects.values.envelope import SSE_C
-from objstore_cdn import consumer, host_names, links, purges, registry
-from objstore_cdn.credentials import Credentials
-from objstore_cdn.models import Attachment, Cdn
-from objstore_cdn.origin import MAX_TTL_S
-from tenants import audit
-from tenants.principal import SYSTEM
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    AccessDenied,
+    EntityAlreadyExists,
+    InvalidArgument,
+    InvalidRequest,
+    NoSuchConfiguration,
+)
+from objstore_core.base.names import check_key
+from objstore_core.tenants import audit
+from objstore_core.tenants.principal import SYSTEM
+from objstore_features.cdn import consumer, host_names, links, purges, registry
+from objstore_features.cdn.credentials import Credentials
+from objstore_features.cdn.models import Attachment, Cdn
+from objstore_features.cdn.origin import MAX_TTL_S
 
 DEFAULT_TTL_S = 3600
 MAX_PURGE_PATHS = 1000

@@ -6,9 +6,15 @@ from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from objstore_django.admin_base import ReadOnlyAdmin, actor
-from objstore_events import delivery
-from objstore_events.models import Checkpoint, Delivery, EventTarget, SavedDelivery, Subscription
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin, actor
+from objstore_features.events import delivery
+from objstore_features.events.models import (
+    Checkpoint,
+    Delivery,
+    EventTarget,
+    SavedDelivery,
+    Subscription,
+)
 
 
 @admin.register(EventTarget)

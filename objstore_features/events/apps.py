@@ -6,5 +6,5 @@ from django.apps import AppConfig
 class EventsConfig(AppConfig):
     """The label names the application in migrations, permissions and admin URLs."""
 
-    name = "objstore_events"
+    name = "objstore_features.events"
     label = "events"

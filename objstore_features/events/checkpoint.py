@@ -12,10 +12,10 @@ from datetime import timedelta
 from django.db import transaction
 from django.db.models.functions import Now
 
-from jobs.models import FeedCursor
-from objstore_django import statements
-from objstore_events import fan_out, records
-from objstore_events.models import Checkpoint, EventTarget, SavedDelivery
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.events import fan_out, records
+from objstore_features.events.models import Checkpoint, EventTarget, SavedDelivery
 
 EVERY = timedelta(seconds=10)
 _ROWS = 5000

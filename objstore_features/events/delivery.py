@@ -9,12 +9,12 @@ from django.db import transaction
 from django.db.models import Count, Exists, Min, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
-from core import clock
-from core.config import config
-from core.observability import metrics
-from objstore_events.models import Delivery, EventTarget
-from objstore_events.senders import SendFailed
-from tenants import audit
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.tenants import audit
+from objstore_features.events.models import Delivery, EventTarget
+from objstore_features.events.senders import SendFailed
 
 MAX_BACKOFF_S = 30
 MAX_REJECTIONS = 5

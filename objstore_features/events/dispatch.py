@@ -14,11 +14,11 @@ from typing import Any
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from core import clock
-from core.observability import metrics
-from objstore_events import delivery, minio_records
-from objstore_events.models import Delivery, EventTarget
-from objstore_events.senders import Send, SendFailed
+from objstore_core.base import clock
+from objstore_core.base.observability import metrics
+from objstore_features.events import delivery, minio_records
+from objstore_features.events.models import Delivery, EventTarget
+from objstore_features.events.senders import Send, SendFailed
 
 BATCH = 200
 # Requests to one webhook at a time. Retries get half of them, so new events always find one.

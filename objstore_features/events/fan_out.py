@@ -14,16 +14,16 @@ from django.db import transaction
 
 from buckets.configuration.notifications import MINIO_EVENTS, NotificationRule, Notifications
 from buckets.models import BucketDocument
-from core.errors import ResyncRequired
-from jobs.models import FeedCursor
-from journal import feed
-from journal.changes import Change, ObjectChange, RowChange
-from objstore_django import statements
-from objstore_events import minio_records, records
-from objstore_events.models import Delivery, EventTarget, Subscription
-from tenants import audit
+from objstore_core.base.errors import ResyncRequired
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import FeedCursor
+from objstore_core.tenants import audit
+from objstore_features.events import minio_records, records
+from objstore_features.events.models import Delivery, EventTarget, Subscription
+from storage_nodes.journal import feed
+from storage_nodes.journal.changes import Change, ObjectChange, RowChange
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_events.fan_out")
 
 CONSUMER = "events"
 

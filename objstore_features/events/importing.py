@@ -13,16 +13,16 @@ from botocore.exceptions import ClientError
 from buckets import control
 from buckets.configuration.notifications import NotificationRule, Notifications, check_events
 from buckets.values import BucketView
-from core.errors import InvalidArgument, StoreError
-from objstore_events import targets
-from objstore_events.models import EventTarget
-from objstore_events.senders import Destination
-from replication.errors import reason_of
-from replication.importing import minio_admin, settings
-from replication.importing.findings import NOTE, SETTING, Finding
-from replication.importing.minio_admin import Webhook
-from replication.remote_client import BadAnswer, RemoteClient
-from tenants.models import Tenant
+from objstore_core.base.errors import InvalidArgument, StoreError
+from objstore_core.tenants.models import Tenant
+from objstore_features.events import targets
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import Destination
+from objstore_features.importing import minio_admin, settings
+from objstore_features.importing.findings import NOTE, SETTING, Finding
+from objstore_features.importing.minio_admin import Webhook
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.peers.remote_client import BadAnswer, RemoteClient
 
 _ELEMENTS = {
     "QueueConfigurations": ("Queue", "QueueArn"),

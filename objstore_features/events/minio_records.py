@@ -7,11 +7,11 @@ from datetime import UTC
 from typing import Any
 from urllib.parse import quote_plus
 
-from core.config import config
-from core.request_context import RequestContext
-from journal.changes import Change, ObjectChange
 from objects.values.validation import STORED_HEADERS
-from objstore_events import records
+from objstore_core.base.config import config
+from objstore_core.base.request_context import RequestContext
+from objstore_features.events import records
+from storage_nodes.journal.changes import Change, ObjectChange
 
 SOURCE = "minio:s3"
 BUCKET_CREATED, BUCKET_REMOVED = "s3:BucketCreated:*", "s3:BucketRemoved:*"

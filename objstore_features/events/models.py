@@ -5,8 +5,8 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from buckets.configuration.notifications import target_arn
-from core.names import new_id
-from tenants.models import Tenant
+from objstore_core.base.names import new_id
+from objstore_core.tenants.models import Tenant
 
 
 class EventTarget(models.Model):

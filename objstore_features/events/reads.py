@@ -10,13 +10,13 @@ from uuid import UUID
 from django.db import transaction
 
 from buckets.configuration.notifications import Notifications
-from core.observability import metrics
-from core.request_context import RequestContext
-from journal.changes import ObjectChange
-from journal.format import Place
 from objects.read_events import Read
-from objstore_events import fan_out, records
-from objstore_events.models import Delivery
+from objstore_core.base.observability import metrics
+from objstore_core.base.request_context import RequestContext
+from objstore_features.events import fan_out, records
+from objstore_features.events.models import Delivery
+from storage_nodes.journal.changes import ObjectChange
+from storage_nodes.journal.format import Place
 
 # Anybody who may read could otherwise fill the database while a target is down.
 MAX_BACKLOG = 100_000

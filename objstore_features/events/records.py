@@ -7,9 +7,9 @@ from typing import Any
 from urllib.parse import quote_plus
 
 from buckets.access_levels import ARCHIVE_TIERS
-from core.config import config
-from core.request_context import RequestContext
-from journal.changes import ObjectChange
+from objstore_core.base.config import config
+from objstore_core.base.request_context import RequestContext
+from storage_nodes.journal.changes import ObjectChange
 
 KINDS = ("put", "complete", "marker", "delete", "amend", "move")
 # The kind of a read, which is described like a change but is not in the feed.

@@ -11,14 +11,14 @@ from uuid import UUID
 from psycopg.types.json import Jsonb
 
 from buckets.configuration.notifications import Notifications
-from journal import changes
-from journal.changes import ObjectChange, RowChange
-from journal.format import Place
-from journal.rebuild.history import History
-from journal.rebuild.report import Report
-from journal.rebuild.tables import Connection
-from objstore_events import fan_out, records
-from objstore_events.fan_out import Recipient
+from objstore_features.events import fan_out, records
+from objstore_features.events.fan_out import Recipient
+from storage_nodes.journal import changes
+from storage_nodes.journal.changes import ObjectChange, RowChange
+from storage_nodes.journal.format import Place
+from storage_nodes.journal.rebuild.history import History
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.tables import Connection
 
 _TARGETS = """
     SELECT e.name, e.id, t.canonical_id, e.format, e.created

@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from buckets.values import BucketView
-from core import clock
-from core.errors import CursorExpired, InvalidArgument
-from journal import feed
-from journal.changes import ObjectChange
-from journal.format import Place
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.store import Store
-from objstore_django import statements
-from objstore_events import records
+from objstore_core.base import clock
+from objstore_core.base.errors import CursorExpired, InvalidArgument
+from objstore_core.django_helpers import statements
+from objstore_features.events import records
+from storage_nodes.journal import feed
+from storage_nodes.journal.changes import ObjectChange
+from storage_nodes.journal.format import Place
 
 # Changes are kept for at least this long.
 KEPT_S = 3 * 86_400

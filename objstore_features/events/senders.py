@@ -16,9 +16,9 @@ import urllib3
 from redis.exceptions import RedisError
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
 
-from core import clock
-from core.io import deadline
-from core.settings.redis_url import RedisAddress
+from objstore_core.base import clock
+from objstore_core.base.io import deadline
+from objstore_core.base.settings.redis_url import RedisAddress
 
 # For the whole exchange of one message, connecting included.
 TIMEOUT_S = 5.0

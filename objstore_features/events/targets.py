@@ -16,8 +16,13 @@ from urllib3.util import parse_url
 from buckets.configuration.notifications import Notifications
 from buckets.models import Bucket, BucketDocument
 from buckets.values import BucketView
-from core import clock
-from core.errors import (
+from objects.access import authorization
+from objects.access.requester import Requester
+from objects.engine import bucket_changes
+from objects.engine.bucket_changes import Precondition
+from objects.store import Store
+from objstore_core.base import clock
+from objstore_core.base.errors import (
     BadFormat,
     ConfigurationError,
     DeleteConflict,
@@ -26,19 +31,14 @@ from core.errors import (
     InvalidRequest,
     NoSuchEntity,
 )
-from core.settings.redis_url import RedisAddress
-from core.wording import counted
-from objects.access import authorization
-from objects.access.requester import Requester
-from objects.engine import bucket_changes
-from objects.engine.bucket_changes import Precondition
-from objects.store import Store
-from objstore_django.dependents import Dependent
-from objstore_events import fan_out
-from objstore_events.models import EventTarget
-from objstore_events.senders import SENDERS, Destination, Send, SendFailed
-from tenants import accounts, audit
-from tenants.keyring import keyring
+from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.dependents import Dependent
+from objstore_core.tenants import accounts, audit
+from objstore_core.tenants.keyring import keyring
+from objstore_features.events import fan_out
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import SENDERS, Destination, Send, SendFailed
 
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,63}")
 _REDIS_SCHEMES = ("redis", "rediss", "unix")

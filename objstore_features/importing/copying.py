@@ -19,29 +19,29 @@ from django.db.models.functions import Now
 
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreError
-from core.observability import metrics
-from jobs.step import NotYet
 from objects import blocking
 from objects.services.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
-from objstore_django import statements
-from replication.errors import Refused, reason_of
-from replication.importing.selection import KEY_IS_TAKEN
-from replication.importing.updates import Attributes
-from replication.importing.versions import ChangedAtSource, Copy, RemoteVersion
-from replication.inventory import Report
-from replication.models import SIZE_CLASSES, Import, ImportedVersion, ImportItem
-from replication.principal import Principal
-from replication.pump import LARGE_BEGUN, POLL_S, Pump
-from replication.remote_client import CLIENT_ERRORS, RemoteClient
+from objstore_core.base.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
+from objstore_features.importing.selection import KEY_IS_TAKEN
+from objstore_features.importing.updates import Attributes
+from objstore_features.importing.versions import ChangedAtSource, Copy, RemoteVersion
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Refused, reason_of
+from objstore_features.replication.formats.inventory import Report
+from objstore_features.replication.models import SIZE_CLASSES, Import, ImportedVersion, ImportItem
+from objstore_features.replication.peers.remote_client import CLIENT_ERRORS, RemoteClient
+from objstore_features.replication.transfers.pump import LARGE_BEGUN, POLL_S, Pump
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("replication.importing.copying")
 
 # A version is reported as failed after so many attempts in a row, while the source answers.
 ATTEMPTS = 4
 OUTAGE_WAIT_S = 10.0
-# Together they stay below the threads that `core.io.deadline` has for a remote.
+# Together they stay below the threads that `objstore_core.base.io.deadline` has for a remote.
 _SLOTS = {"small": 8, "medium": 3, "large": 3}
 _BUSY_STATUSES = (429, 502, 503, 504, 507)
 _REST_S = 0.2

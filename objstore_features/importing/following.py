@@ -8,14 +8,14 @@ from dataclasses import asdict
 
 from django.db import transaction
 
-from core import clock
-from jobs.step import NotYet
-from replication.errors import reason_of
-from replication.importing.run import Importer, list_buckets
-from replication.importing.services import Services
-from replication.inventory import Report
-from replication.models import Import
-from replication.remote_client import CLIENT_ERRORS, RemoteClient
+from objstore_core.base import clock
+from objstore_core.jobs.step import NotYet
+from objstore_features.importing.run import Importer, list_buckets
+from objstore_features.importing.services import Services
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.formats.inventory import Report
+from objstore_features.replication.models import Import
+from objstore_features.replication.peers.remote_client import CLIENT_ERRORS, RemoteClient
 
 PAUSE_S = 3.0
 IDLE = "Following; the next pass starts shortly."

@@ -13,24 +13,24 @@ from functools import partial
 
 from django.db import transaction
 
-from core import clock
-from core.errors import EntityAlreadyExists, NoSuchEntity, StoreError
-from replication.errors import reason_of
-from replication.importing.findings import IDENTITY, NOTE
-from replication.importing.iam_export import Export, Group, ServiceAccount, User
-from replication.importing.identity_records import ACCOUNT, GROUP, POLICY, USER, Records
-from replication.importing.settings import in_order
-from replication.inventory import Report
-from replication.models import Import
-from tenants import credentials
-from tenants.iam import entities, limits
-from tenants.iam import policies as iam_policies
-from tenants.iam.actors import Actor, lock_tenant
-from tenants.iam.built_in import MINIO_BUILT_IN
-from tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
-from tenants.minio import groups, names, policies, service_accounts, users
-from tenants.minio.translation import translate
-from tenants.models import AccessKey, AccountUser
+from objstore_core.base import clock
+from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, StoreError
+from objstore_core.tenants import credentials
+from objstore_core.tenants.iam import entities, limits
+from objstore_core.tenants.iam import policies as iam_policies
+from objstore_core.tenants.iam.actors import Actor, lock_tenant
+from objstore_core.tenants.iam.built_in import MINIO_BUILT_IN
+from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
+from objstore_core.tenants.minio import groups, names, policies, service_accounts, users
+from objstore_core.tenants.minio.translation import translate
+from objstore_core.tenants.models import AccessKey, AccountUser
+from objstore_features.importing.findings import IDENTITY, NOTE
+from objstore_features.importing.iam_export import Export, Group, ServiceAccount, User
+from objstore_features.importing.identity_records import ACCOUNT, GROUP, POLICY, USER, Records
+from objstore_features.importing.settings import in_order
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.formats.inventory import Report
+from objstore_features.replication.models import Import
 
 _CLASH = "One of this name exists here, and did not come from this remote. It was kept."
 

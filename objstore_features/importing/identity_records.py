@@ -7,11 +7,11 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-from core import crypto
-from replication.models import ImportedIdentity, Remote
-from tenants.iam import entities, limits
-from tenants.iam.models import IamGroup, ManagedPolicy
-from tenants.models import AccessKey, AccountUser, Tenant
+from objstore_core.base import crypto
+from objstore_core.tenants.iam import entities, limits
+from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy
+from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
+from objstore_features.replication.models import ImportedIdentity, Remote
 
 POLICY, GROUP, USER, ACCOUNT = "policy", "group", "user", "service account"
 _MODELS: dict[str, Any] = {POLICY: ManagedPolicy, GROUP: IamGroup, USER: AccountUser}

@@ -7,16 +7,16 @@ from dataclasses import asdict
 
 from botocore.exceptions import ClientError
 
-from core.errors import InvalidRequest, StoreError
-from replication.errors import reason_of
-from replication.importing import iam_export, minio_admin
-from replication.importing.findings import IDENTITY, NOTE
-from replication.importing.iam_export import Export
-from replication.importing.identities import IdentityImporter
-from replication.importing.services import Services
-from replication.inventory import MAX_FINDINGS, Report
-from replication.models import Import
-from replication.remote_client import CLIENT_ERRORS, RemoteClient
+from objstore_core.base.errors import InvalidRequest, StoreError
+from objstore_features.importing import iam_export, minio_admin
+from objstore_features.importing.findings import IDENTITY, NOTE
+from objstore_features.importing.iam_export import Export
+from objstore_features.importing.identities import IdentityImporter
+from objstore_features.importing.services import Services
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.formats.inventory import MAX_FINDINGS, Report
+from objstore_features.replication.models import Import
+from objstore_features.replication.peers.remote_client import CLIENT_ERRORS, RemoteClient
 
 _API, _FILE = "api", "file"
 _OUTDATED = (

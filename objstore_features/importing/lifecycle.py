@@ -9,7 +9,7 @@ from typing import Any
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
 from buckets.values import BucketView
-from core.errors import InvalidArgument, StoreError
+from objstore_core.base.errors import InvalidArgument, StoreError
 
 Json = dict[str, Any]
 

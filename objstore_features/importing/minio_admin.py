@@ -7,8 +7,8 @@ import re
 from dataclasses import dataclass, field
 from urllib.parse import urlencode
 
-from core import minio_payload
-from replication.remote_client import BadAnswer, RemoteClient
+from objstore_core.base import minio_payload
+from objstore_features.replication.peers.remote_client import BadAnswer, RemoteClient
 
 _PREFIX = "/minio/admin/v3"
 # The name of a target that was configured without one.

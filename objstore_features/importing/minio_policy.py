@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from core.errors import MalformedPolicy
+from objstore_core.base.errors import MalformedPolicy
 
 Json = dict[str, Any]
 

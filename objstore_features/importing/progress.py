@@ -6,12 +6,12 @@ import sys
 
 from tqdm import tqdm
 
-from core import clock
-from core.wording import counted
-from jobs import passes
-from jobs.models import Job, JobDone
-from replication.importing.run import describe
-from replication.models import Import
+from objstore_core.base import clock
+from objstore_core.base.wording import counted
+from objstore_core.jobs import passes
+from objstore_core.jobs.models import Job, JobDone
+from objstore_features.importing.run import describe
+from objstore_features.replication.models import Import
 
 _BAR_EVERY_S = 1.0
 _LINE_EVERY_S = 10.0

@@ -9,12 +9,12 @@ from botocore.exceptions import ClientError
 from buckets import control
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core.errors import StoreError
-from replication.errors import reason_of
-from replication.importing import minio_admin
-from replication.importing.findings import NOTE, SETTING, Finding
-from replication.remote_client import BadAnswer, RemoteClient
-from tenants.limits import size_text
+from objstore_core.base.errors import StoreError
+from objstore_core.tenants.limits import size_text
+from objstore_features.importing import minio_admin
+from objstore_features.importing.findings import NOTE, SETTING, Finding
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.peers.remote_client import BadAnswer, RemoteClient
 
 
 def carry(

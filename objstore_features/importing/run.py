@@ -15,19 +15,24 @@ from django.db.models import Sum
 from buckets import control, directory
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core import clock
-from core.config import config
-from core.errors import AccountProblem, BucketAlreadyExists, InvalidRequest, StoreError
-from core.io import deadline
-from core.names import check_bucket_name
-from jobs.catalogue import IMPORT, IMPORT_PASSES
-from jobs.enqueue import enqueue
-from jobs.models import Job
 from objects import blocking
 from objects.access.authorization import check_standing
-from replication import inventory, remotes
-from replication.errors import Refused, reason_of
-from replication.importing import (
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
+    AccountProblem,
+    BucketAlreadyExists,
+    InvalidRequest,
+    StoreError,
+)
+from objstore_core.base.io import deadline
+from objstore_core.base.names import check_bucket_name
+from objstore_core.jobs.catalogue import IMPORT, IMPORT_PASSES
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import accounts, audit
+from objstore_core.tenants.iam import delegating
+from objstore_features.importing import (
     copying,
     findings,
     iam_export,
@@ -38,15 +43,21 @@ from replication.importing import (
     unlisted,
     versions,
 )
-from replication.importing.copying import Copier, is_temporary, source_answers
-from replication.importing.services import Services
-from replication.importing.versions import RemoteVersion
-from replication.inventory import Entry, Report
-from replication.models import Import, Remote
-from replication.principal import Principal
-from replication.remote_client import ANSWER_S, CLIENT_ERRORS, BadAnswer, RemoteClient
-from tenants import accounts, audit
-from tenants.iam import delegating
+from objstore_features.importing.copying import Copier, is_temporary, source_answers
+from objstore_features.importing.services import Services
+from objstore_features.importing.versions import RemoteVersion
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Refused, reason_of
+from objstore_features.replication.formats import inventory
+from objstore_features.replication.formats.inventory import Entry, Report
+from objstore_features.replication.models import Import, Remote
+from objstore_features.replication.peers import remotes
+from objstore_features.replication.peers.remote_client import (
+    ANSWER_S,
+    CLIENT_ERRORS,
+    BadAnswer,
+    RemoteClient,
+)
 
 KEYS_PER_STEP = 200
 # The listing runs so many versions ahead, which gives the progress bar its total.

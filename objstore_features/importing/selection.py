@@ -10,11 +10,11 @@ from uuid import UUID
 import msgspec
 
 from buckets.values import BucketView
-from core import clock
-from replication.errors import Refused
-from replication.importing.versions import RemoteVersion
-from replication.inventory import Entry, Report
-from replication.models import Import, ImportedVersion, ImportItem
+from objstore_core.base import clock
+from objstore_features.importing.versions import RemoteVersion
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats.inventory import Entry, Report
+from objstore_features.replication.models import Import, ImportedVersion, ImportItem
 
 Keys = Sequence[tuple[str, list[RemoteVersion], list[Entry]]]
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from buckets.values import BucketView
-from replication.importing.findings import Finding
-from replication.remote_client import RemoteClient
+from objstore_features.importing.findings import Finding
+from objstore_features.replication.peers.remote_client import RemoteClient
 
 
 class Carrier(Protocol):

@@ -20,17 +20,17 @@ from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
-from core.errors import StoreError
-from kms import control as kms
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
 from objects.models import Version
-from replication import permissions
-from replication.errors import reason_of
-from replication.importing import lifecycle, minio_policy
-from replication.permissions import INTERNAL, Permission
-from replication.unknown_elements import UNKNOWN
-from tenants.iam import delegating
+from objstore_core.base.errors import StoreError
+from objstore_core.kms import control as kms
+from objstore_core.tenants.iam import delegating
+from objstore_features.importing import lifecycle, minio_policy
+from objstore_features.replication.access import permissions
+from objstore_features.replication.access.permissions import INTERNAL, Permission
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.peers.unknown_elements import UNKNOWN
 
 Json = dict[str, Any]
 

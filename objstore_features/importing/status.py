@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from jobs.catalogue import IMPORT, IMPORT_PASSES
-from jobs.models import FAILED, PAUSED, Job, JobFamily
-from replication.importing import following
-from replication.importing.run import describe
-from replication.models import Import
+from objstore_core.jobs.catalogue import IMPORT, IMPORT_PASSES
+from objstore_core.jobs.models import FAILED, PAUSED, Job, JobFamily
+from objstore_features.importing import following
+from objstore_features.importing.run import describe
+from objstore_features.replication.models import Import
 
 STATES = ("running", "following", "finishing", "paused", "failed", "cancelled", "finished")
 

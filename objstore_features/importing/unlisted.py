@@ -14,12 +14,12 @@ from urllib.parse import quote, urlencode
 
 from botocore.exceptions import ClientError
 
-from core import minio_payload
-from core.errors import InvalidArgument
-from replication.errors import reason_of
-from replication.importing.findings import NOTE
-from replication.inventory import Report
-from replication.remote_client import BadAnswer, RemoteClient
+from objstore_core.base import minio_payload
+from objstore_core.base.errors import InvalidArgument
+from objstore_features.importing.findings import NOTE
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.formats.inventory import Report
+from objstore_features.replication.peers.remote_client import BadAnswer, RemoteClient
 
 # Applications wait for the last pass of an import, so only a dry run inspects more keys.
 MAX_KEYS_OF_IMPORT = 1000

@@ -16,10 +16,10 @@ from objects.metadata.outcomes import refusal
 from objects.store import Store
 from objects.values.lock_state import Lock
 from objects.values.validation import object_tags
-from replication import permissions
-from replication.errors import Refused
-from replication.permissions import INTERNAL, Permission, unless_denied
-from replication.principal import Principal
+from objstore_features.replication.access import permissions
+from objstore_features.replication.access.permissions import INTERNAL, Permission, unless_denied
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Refused
 
 # What can change of a version, as JSON: `tags`, `retention` and `hold`.
 Attributes = dict[str, Any]

@@ -15,22 +15,28 @@ from uuid import UUID
 from botocore.exceptions import ClientError
 
 from buckets.values import BucketView
-from core.db.pools import MISC
-from core.errors import IncompleteBody
-from core.io.streams import EMPTY
 from objects.store import Store
 from objects.values.lock_state import Lock
 from objects.values.validation import STORED_HEADERS
-from replication import inventory, receive
-from replication.destination_access import Writer
-from replication.errors import Refused
-from replication.importing.updates import Attributes, ImportedCopy, attributes
-from replication.manifest import Encryption, Manifest, ObjectLock, Piece
-from replication.permissions import INTERNAL
-from replication.principal import Principal
-from replication.pump import piece_bytes, size_class
-from replication.remote_client import CLIENT_ERRORS, BadAnswer, RemoteClient, error_code
-from replication.staging import Staging
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import IncompleteBody
+from objstore_core.base.io.streams import EMPTY
+from objstore_features.importing.updates import Attributes, ImportedCopy, attributes
+from objstore_features.replication.access.destination_access import Writer
+from objstore_features.replication.access.permissions import INTERNAL
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats import inventory
+from objstore_features.replication.formats.manifest import Encryption, Manifest, ObjectLock, Piece
+from objstore_features.replication.peers.remote_client import (
+    CLIENT_ERRORS,
+    BadAnswer,
+    RemoteClient,
+    error_code,
+)
+from objstore_features.replication.receiving import receive
+from objstore_features.replication.receiving.staging import Staging
+from objstore_features.replication.transfers.pump import piece_bytes, size_class
 
 _META = "x-amz-meta-"
 _IS_HERE = "SELECT true FROM version WHERE id = %s"

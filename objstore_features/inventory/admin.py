@@ -2,8 +2,8 @@
 
 from django.contrib import admin
 
-from objstore_django.admin_base import ReadOnlyAdmin
-from objstore_inventory.models import InventoryReport
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_features.inventory.models import InventoryReport
 
 
 @admin.register(InventoryReport)

@@ -4,5 +4,6 @@ from django.apps import AppConfig
 
 
 class InventoryConfig(AppConfig):
-    name = "objstore_inventory"
+    name = "objstore_features.inventory"
+    label = "objstore_inventory"
     verbose_name = "Inventory"

@@ -19,7 +19,7 @@ from buckets.values import BucketView
 from objects.values import read_days
 from objects.values.envelope import SSE_C
 from objects.values.swift_headers import StaticSummary
-from objstore_inventory.configuration import ALL, OPTIONAL_FIELDS, Report
+from objstore_features.inventory.configuration import ALL, OPTIONAL_FIELDS, Report
 
 _ENCRYPTION = {None: "NOT-SSE", SSE_S3: "SSE-S3", SSE_KMS: "SSE-KMS", SSE_C: "SSE-C"}
 _ACL_FORMAT = "2022-11-10"

@@ -9,8 +9,8 @@ from typing import Any, Self
 
 from buckets.configuration.document import is_xml_text
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
-from core.errors import InvalidArgument, OperationNotImplemented
-from core.names import MAX_KEY_BYTES, is_bucket_name
+from objstore_core.base.errors import InvalidArgument, OperationNotImplemented
+from objstore_core.base.names import MAX_KEY_BYTES, is_bucket_name
 
 CSV, PARQUET = FORMATS = ("CSV", "Parquet")
 DAILY, WEEKLY = FREQUENCIES = ("Daily", "Weekly")

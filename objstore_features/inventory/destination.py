@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from buckets.values import BucketView
-from core.errors import AccessDenied, InvalidS3DestinationBucket
-from core.io.streams import Whole
 from objects.access import authorization, service_principals
 from objects.engine import writing
 from objects.metadata.found import Found
 from objects.store import Store
 from objects.values.draft import Draft
 from objects.values.envelope import EncryptionRequest
-from objstore_inventory.configuration import Report
-from objstore_inventory.models import InventoryReport
-from tenants.principal import SYSTEM
+from objstore_core.base.errors import AccessDenied, InvalidS3DestinationBucket
+from objstore_core.base.io.streams import Whole
+from objstore_core.tenants.principal import SYSTEM
+from objstore_features.inventory.configuration import Report
+from objstore_features.inventory.models import InventoryReport
 
 SERVICE = "s3.amazonaws.com"
 _SSE = "s3:x-amz-server-side-encryption"

@@ -11,9 +11,9 @@ from io import BytesIO, TextIOWrapper
 from typing import Any
 from urllib.parse import quote
 
-from core.errors import OperationNotImplemented
-from objstore_inventory.columns import Column
-from objstore_inventory.configuration import CSV, PARQUET
+from objstore_core.base.errors import OperationNotImplemented
+from objstore_features.inventory.columns import Column
+from objstore_features.inventory.configuration import CSV, PARQUET
 
 Rows = Sequence[Sequence[Any]]
 

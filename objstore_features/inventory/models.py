@@ -5,8 +5,8 @@ from __future__ import annotations
 from django.db import models
 
 from buckets.models import Bucket
-from core.names import new_id
-from objstore_inventory.configuration import Report
+from objstore_core.base.names import new_id
+from objstore_features.inventory.configuration import Report
 
 
 class InventoryReport(models.Model):

@@ -15,11 +15,11 @@ from uuid import uuid4
 
 from buckets.values import BucketView
 from objects import blocking
-from objstore_inventory import destination, scan
-from objstore_inventory.columns import columns_of
-from objstore_inventory.files import BY_FORMAT
-from objstore_inventory.models import InventoryReport
-from tenants.policy.parser import ARN_PREFIX
+from objstore_core.tenants.policy.parser import ARN_PREFIX
+from objstore_features.inventory import destination, scan
+from objstore_features.inventory.columns import columns_of
+from objstore_features.inventory.files import BY_FORMAT
+from objstore_features.inventory.models import InventoryReport
 
 # A file ends at whichever comes first. It is built in memory.
 FILE_ROWS = 250_000

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from core.db.pools import LISTING
 from objects.engine import paging
 from objects.store import Store
-from objstore_inventory.columns import Entry
-from objstore_inventory.configuration import ALL, Report
+from objstore_core.base.db.pools import LISTING
+from objstore_features.inventory.columns import Entry
+from objstore_features.inventory.configuration import ALL, Report
 
 PAGE_ROWS = 2000
 # The key and rank of the last version that was read.

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, time, timedelta
 from django.db.models import Q, QuerySet
 
 from buckets.models import Bucket
-from core.observability import metrics
-from objstore_inventory.configuration import DAILY
-from objstore_inventory.models import InventoryReport
+from objstore_core.base.observability import metrics
+from objstore_features.inventory.configuration import DAILY
+from objstore_features.inventory.models import InventoryReport
 
 
 def due(now: datetime) -> QuerySet[InventoryReport]:

@@ -6,7 +6,14 @@ from collections.abc import Callable, Sequence
 
 from buckets import control
 from buckets.values import BucketView
-from core.errors import (
+from objects.access import authorization, service_principals
+from objects.access.parameters import Parameters
+from objects.access.requester import Requester
+from objects.engine import bucket_changes
+from objects.metadata.found import Found
+from objects.services import buckets
+from objects.store import Store
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidArgument,
     InvalidRequest,
@@ -15,21 +22,14 @@ from core.errors import (
     NoSuchConfiguration,
     TooManyConfigurations,
 )
-from core.names import check_bucket_name
-from jobs.catalogue import INVENTORY
-from jobs.enqueue import enqueue
-from kms import control as kms
-from objects.access import authorization, service_principals
-from objects.access.parameters import Parameters
-from objects.access.requester import Requester
-from objects.engine import bucket_changes
-from objects.metadata.found import Found
-from objects.services import buckets
-from objects.store import Store
-from objstore_inventory import destination
-from objstore_inventory.configuration import MAX_REPORTS, Report
-from objstore_inventory.models import InventoryReport
-from tenants import audit
+from objstore_core.base.names import check_bucket_name
+from objstore_core.jobs.catalogue import INVENTORY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.kms import control as kms
+from objstore_core.tenants import audit
+from objstore_features.inventory import destination
+from objstore_features.inventory.configuration import MAX_REPORTS, Report
+from objstore_features.inventory.models import InventoryReport
 
 Precondition = Callable[[list[Report]], None]
 

@@ -3,8 +3,8 @@
 from django.contrib import admin
 
 from buckets.models import NamespaceEntry
-from objstore_django.admin_base import ReadOnlyAdmin
-from objstore_namespace.models import (
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_features.namespace.models import (
     Cell,
     CellStatus,
     Holding,

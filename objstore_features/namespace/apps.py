@@ -10,7 +10,8 @@ from django.db.models.signals import pre_migrate
 
 
 class NamespaceConfig(AppConfig):
-    name = "objstore_namespace"
+    name = "objstore_features.namespace"
+    label = "objstore_namespace"
     verbose_name = "Namespace"
 
     def ready(self) -> None:

@@ -10,14 +10,14 @@ from django.core.management import get_commands, load_command_class
 from django.core.management.base import CommandError
 
 from buckets.models import NamespaceEntry
-from core.errors import CellUnavailable, InvalidRequest
-from core.request_context import acting_as
-from objstore_django.commands import NounCommand, Options, command_context
-from objstore_namespace import membership
-from objstore_namespace.directory import propagation
-from objstore_namespace.membership import Membership
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
+from objstore_core.base.errors import CellUnavailable, InvalidRequest
+from objstore_core.base.request_context import acting_as
+from objstore_core.django_helpers.commands import NounCommand, Options, command_context
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import propagation
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 _IDENTITY_NOUNS = frozenset(
     {"tenant", "user", "key", "token", "group", "role", "policy", "oidc", "session", "totp"}

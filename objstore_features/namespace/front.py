@@ -7,14 +7,14 @@ from typing import Any, Protocol
 
 import psycopg
 
-from core.config import config
-from core.errors import CellUnavailable, ServiceUnavailable, SlowDown, StoreError
-from core.io.incoming import Receive
-from objstore_namespace.directory import propagation
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination, Router, isolation_error
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.forwarding import Envelope, Scope, Send, forward
+from objstore_core.base.config import config
+from objstore_core.base.errors import CellUnavailable, ServiceUnavailable, SlowDown, StoreError
+from objstore_core.base.io.incoming import Receive
+from objstore_features.namespace.directory import propagation
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination, Router, isolation_error
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.forwarding import Envelope, Scope, Send, forward
 
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 

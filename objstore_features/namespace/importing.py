@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from core.errors import InvalidRequest
-from jobs.models import Job
-from objstore_events import importing as notifications
-from objstore_namespace import membership
-from replication.importing import run
-from replication.importing.services import Services
-from replication.models import Import
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.jobs.models import Job
+from objstore_features.events import importing as notifications
+from objstore_features.importing import run
+from objstore_features.importing.services import Services
+from objstore_features.namespace import membership
+from objstore_features.replication.models import Import
 
 
 def _require_directory() -> None:
@@ -33,7 +33,9 @@ def start(
     identities_file: bytes | None = None,
     **flags: bool,
 ) -> tuple[Import, Job]:
-    """`replication.importing.run.start`, which brings identities only in the directory cell."""
+    """`objstore_features.importing.run.start`, which brings identities only in the
+    directory cell.
+    """
     if identities_file is not None or flags.get("identities"):
         _require_directory()
     return run.start(remote, buckets, tenant, actor, identities_file=identities_file, **flags)

@@ -6,15 +6,15 @@ from typing import Any
 from uuid import UUID
 
 from buckets.models import NamespaceEntry
-from core.io import bridge
-from jobs.catalogue import BATCH
-from jobs.models import Job, JobDone
 from objects.models import Upload
-from objstore_namespace import membership
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
+from objstore_core.base.io import bridge
+from objstore_core.jobs.catalogue import BATCH
+from objstore_core.jobs.models import Job, JobDone
+from objstore_features.namespace import membership
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 _TIMEOUT_S = 5.0
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 
 from django.db import Error
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 _ID = "hashtextextended('namespace ' || %s, 0)"
 

@@ -11,10 +11,10 @@ from typing import NamedTuple
 import orjson
 from django.conf import settings
 
-from core import crypto, namespace
-from core.config import config
-from core.errors import InvalidRequest, NoSuchEntity
-from objstore_django import statements
+from objstore_core.base import crypto, namespace
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidRequest, NoSuchEntity
+from objstore_core.django_helpers import statements
 
 SNAPSHOT = """
 SELECT json_build_object(

@@ -10,7 +10,7 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 
 
 class Namespace(models.Model):

@@ -11,23 +11,23 @@ from django.db import transaction
 
 from buckets import directory
 from buckets.models import ENABLED, Bucket, NamespaceEntry
-from core.errors import (
+from objstore_core.base.errors import (
     BucketAlreadyExists,
     InvalidArgument,
     InvalidBucketState,
     NoSuchBucket,
     StoreError,
 )
-from core.names import check_bucket_name
-from objstore_cdn.models import Attachment
-from objstore_namespace import membership, reconcile
-from objstore_namespace.directory import claims, names
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import copies, mirrors, roles, settings, ties
-from objstore_namespace.models import Mirror
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
-from tenants import audit
+from objstore_core.base.names import check_bucket_name
+from objstore_core.tenants import audit
+from objstore_features.cdn.models import Attachment
+from objstore_features.namespace import membership, reconcile
+from objstore_features.namespace.directory import claims, names
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import copies, mirrors, roles, settings, ties
+from objstore_features.namespace.models import Mirror
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 Purpose, State = Mirror.Purpose, Mirror.State
 

@@ -16,17 +16,17 @@ from django.db.models import OuterRef, Subquery
 
 from buckets.directory import CONFLICT, FENCED, ROLE
 from buckets.models import BucketDocument, NamespaceEntry
-from core import clock
-from core.errors import StoreError
-from objstore_django import statements
-from objstore_namespace import membership
-from objstore_namespace.directory import claims, propagation
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import roles, settings
-from objstore_namespace.models import Holding
-from objstore_namespace.transport.calls import operation
+from objstore_core.base import clock
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers import statements
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import claims, propagation
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import roles, settings
+from objstore_features.namespace.models import Holding
+from objstore_features.namespace.transport.calls import operation
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_namespace.reconcile")
 
 # A fence that is older belongs to a worker that has died or hangs.
 _FENCE_EXPIRY = timedelta(seconds=4.5)

@@ -16,11 +16,6 @@ from uuid import UUID
 import msgspec
 import orjson
 
-from core import request_context
-from core.db.pools import MISC
-from core.errors import CellUnavailable, OperationAborted, StoreError
-from core.io.streams import Body
-from core.ranges import ByteRange
 from objects.access.copies import Source
 from objects.access.requester import Requester
 from objects.engine import reading
@@ -34,12 +29,17 @@ from objects.services.reports import usage
 from objects.store import Store
 from objects.values.client import ClientInfo
 from objects.values.envelope import SSE_C, EncryptionRequest
-from objstore_namespace import membership
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import router_of
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
-from objstore_namespace.transport.pool import pool_of
+from objstore_core.base import request_context
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import CellUnavailable, OperationAborted, StoreError
+from objstore_core.base.io.streams import Body
+from objstore_core.base.ranges import ByteRange
+from objstore_features.namespace import membership
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import router_of
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
+from objstore_features.namespace.transport.pool import pool_of
 
 Json = dict[str, Any]
 

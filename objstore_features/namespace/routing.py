@@ -18,14 +18,14 @@ import psycopg
 
 from buckets import directory
 from buckets.values import BucketView
-from core import namespace
-from core.db.pools import MISC
-from core.errors import CellUnavailable, StoreError
-from core.names import is_bucket_name
 from objects.store import Store
-from objstore_namespace import membership
-from objstore_namespace.directory import placement
-from objstore_namespace.membership import Membership
+from objstore_core.base import namespace
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import CellUnavailable, StoreError
+from objstore_core.base.names import is_bucket_name
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import placement
+from objstore_features.namespace.membership import Membership
 
 # Set by the operations of mirrors, which work on copies that clients do not see.
 sees_copies: ContextVar[bool] = ContextVar("sees_copies", default=False)

@@ -8,16 +8,16 @@ from django.db.models import Count, Min, Q, QuerySet, Sum
 
 from buckets.directory import CONFLICT, ROLE
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
-from core import clock
-from core.errors import NoSuchBucket
-from core.observability import metrics
-from core.wording import counted
-from objstore_django import statements
-from objstore_namespace import membership
-from objstore_namespace.directory import placement
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import settings
-from objstore_namespace.models import CellStatus, Holding, Mirror, PendingItem
+from objstore_core.base import clock
+from objstore_core.base.errors import NoSuchBucket
+from objstore_core.base.observability import metrics
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import placement
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import settings
+from objstore_features.namespace.models import CellStatus, Holding, Mirror, PendingItem
 
 # One PostgreSQL ends near this many versions, so a cell is full then whatever its drives say.
 MAX_VERSIONS = 2_000_000_000

@@ -12,20 +12,20 @@ from django.db.models import CharField, Exists, OuterRef, Q
 from django.db.models.functions import Cast, Now
 
 from buckets.models import NamespaceEntry
-from core import clock
-from core.errors import CellUnavailable
-from core.io import bridge
-from jobs.catalogue import MIRROR
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, Job
-from objstore_django import statements
-from objstore_namespace import locks, membership, reconcile, status
-from objstore_namespace.directory import feed, replica, tables, terms
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import tracking
-from objstore_namespace.models import CellStatus, Mirror, PendingItem, SyncState
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
+from objstore_core.base import clock
+from objstore_core.base.errors import CellUnavailable
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import MIRROR
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, Job
+from objstore_features.namespace import locks, membership, reconcile, status
+from objstore_features.namespace.directory import feed, replica, tables, terms
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import tracking
+from objstore_features.namespace.models import CellStatus, Mirror, PendingItem, SyncState
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 # A standby is compared with its home this often, even if nothing suggests a difference.
 COMPARE_EVERY = timedelta(days=7)

@@ -1,1 +1,1 @@
-"""Replication to other buckets, regions and S3 servers, and imports from other stores."""
+"""Replication to other buckets, regions and S3 servers."""

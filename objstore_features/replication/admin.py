@@ -6,9 +6,8 @@ from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from objstore_django.admin_base import ReadOnlyAdmin, actor
-from replication import links
-from replication.models import (
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin, actor
+from objstore_features.replication.models import (
     Import,
     ImportedIdentity,
     ImportedVersion,
@@ -21,6 +20,7 @@ from replication.models import (
     Tombstone,
     Transfer,
 )
+from objstore_features.replication.transfers import links
 
 
 @admin.register(Remote)

@@ -1,6 +1,6 @@
 """How a call to a destination fails."""
 
-from core.errors import AccessDenied
+from objstore_core.base.errors import AccessDenied
 
 
 class Unavailable(Exception):

@@ -5,8 +5,8 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from buckets.models import Bucket
-from core.names import new_id
-from tenants.models import Tenant
+from objstore_core.base.names import new_id
+from objstore_core.tenants.models import Tenant
 
 # Transfers up to the first size are small, and those above the second go in several requests.
 SMALL_BYTES, PIECE_BYTES = 1 << 20, 16 << 20

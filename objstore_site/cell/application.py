@@ -18,38 +18,38 @@ import psycopg
 from django.conf import settings as django_settings
 from django.db import Error as DatabaseError
 
-from core import namespace
-from core.config import Config
-from core.db.pools import MISC
-from core.errors import CellUnavailable, StoreError
-from core.io import bridge
-from core.io.incoming import Receive
-from core.observability import logs, metrics
-from core.observability.request_log import AccessLog
 from objects import blocking
 from objects.store import Store
-from objstore_events.listening import hub
-from objstore_namespace import front, membership, upkeep
-from objstore_namespace.directory import cells, tables
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import isolation_error, router_of
-from objstore_namespace.transport import calls, trust
-from objstore_namespace.transport.forwarding import (
+from objstore_api.s3 import cells as s3_cells
+from objstore_api.s3 import gateway as s3
+from objstore_api.swift import cells as swift_cells
+from objstore_api.swift import gateway as swift
+from objstore_core.base import namespace
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import CellUnavailable, StoreError
+from objstore_core.base.io import bridge
+from objstore_core.base.io.incoming import Receive
+from objstore_core.base.observability import logs, metrics
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_features.events.listening import hub
+from objstore_features.namespace import front, membership, upkeep
+from objstore_features.namespace.directory import cells, tables
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import isolation_error, router_of
+from objstore_features.namespace.transport import calls, trust
+from objstore_features.namespace.transport.forwarding import (
     ENVELOPE_HEADER,
     REFUSED_HEADER,
     Envelope,
     Scope,
     Send,
 )
-from objstore_namespace.transport.pool import PROBE_PATH
+from objstore_features.namespace.transport.pool import PROBE_PATH
 from objstore_site.cell.operations import Operations, in_thread
 from objstore_site.console.application import Console
 from objstore_site.console.cells import CONSOLE
 from objstore_site.console.peers import ENVELOPE
-from objstore_swift import cells as swift_cells
-from objstore_swift import gateway as swift
-from s3 import cells as s3_cells
-from s3 import gateway as s3
 
 log = logging.getLogger(__name__)
 

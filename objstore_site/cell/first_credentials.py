@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from core.config import config
-from objstore_namespace.membership import Membership
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
+from objstore_core.base.config import config
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 from objstore_site.local import credentials
 from objstore_site.local.home import Home
 

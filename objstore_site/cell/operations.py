@@ -16,19 +16,19 @@ import orjson
 import psycopg
 from django.db import InterfaceError, OperationalError, close_old_connections
 
-from core.config import Config
-from core.errors import (
+from objects.store import Store
+from objstore_core.base.config import Config
+from objstore_core.base.errors import (
     BadRequest,
     InternalError,
     OperationNotImplemented,
     ServiceUnavailable,
     StoreError,
 )
-from core.io.incoming import Incoming, Receive, Watch, drain
-from core.io.streams import PIECE
-from objects.store import Store
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.forwarding import Scope, Send
+from objstore_core.base.io.incoming import Incoming, Receive, Watch, drain
+from objstore_core.base.io.streams import PIECE
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.forwarding import Scope, Send
 
 log = logging.getLogger(__name__)
 
@@ -37,16 +37,16 @@ T = TypeVar("T")
 THREADS = 8
 # Importing them fills `calls.OPERATIONS`.
 _MODULES = (
-    "objstore_namespace.commands",
-    "objstore_namespace.directory.cells",
-    "objstore_namespace.directory.promotion",
-    "objstore_namespace.locating",
-    "objstore_namespace.mirror.receiver",
-    "objstore_namespace.placing",
-    "objstore_namespace.remote_objects",
-    "objstore_namespace.upkeep",
+    "objstore_features.namespace.commands",
+    "objstore_features.namespace.directory.cells",
+    "objstore_features.namespace.directory.promotion",
+    "objstore_features.namespace.locating",
+    "objstore_features.namespace.mirror.receiver",
+    "objstore_features.namespace.placing",
+    "objstore_features.namespace.remote_objects",
+    "objstore_features.namespace.upkeep",
     "objstore_site.cell.first_credentials",
-    "rest.remote_calls",
+    "objstore_api.rest.remote_calls",
 )
 # These wait for no other cell. With threads of their own they never queue behind those that wait
 # for them, which could otherwise occupy all threads of two cells.

@@ -10,8 +10,8 @@ import django
 from django.db import Error as DatabaseError
 from django.db import connections
 
-from core import namespace
-from core.config import Config
+from objstore_core.base import namespace
+from objstore_core.base.config import Config
 from objstore_site.processes import gateway
 
 log = logging.getLogger(__name__)
@@ -20,8 +20,8 @@ log = logging.getLogger(__name__)
 def serve(config: Config) -> None:
     django.setup()
     # By name: models cannot be imported before Django's registry is filled.
-    membership = import_module("objstore_namespace.membership")
-    trust = import_module("objstore_namespace.transport.trust")
+    membership = import_module("objstore_features.namespace.membership")
+    trust = import_module("objstore_features.namespace.transport.trust")
     while True:
         try:
             if (here := membership.load()) is not None:

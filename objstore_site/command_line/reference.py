@@ -8,7 +8,7 @@ from pathlib import Path
 
 import django
 
-from core.config import default_environment
+from objstore_core.base.config import default_environment
 from objstore_site.command_line import catalogue, tree
 
 

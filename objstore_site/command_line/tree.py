@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from django.core.management import get_commands, load_command_class
 
-from core.settings.flags import settings_parser
+from objstore_core.base.settings.flags import settings_parser
 from objstore_site.command_line import catalogue
 
 

@@ -1,7 +1,8 @@
 """The console's ASGI application: Django on a few threads, all network I/O on the event loop.
 
 A thread gets a complete request, or only the headers of an object upload. It never waits for a
-client. The application must run on the loop of `core.io.bridge`, where the object store lives.
+client. The application must run on the loop of `objstore_core.base.io.bridge`, where the object
+store lives.
 """
 
 from __future__ import annotations
@@ -18,21 +19,21 @@ from django.db import close_old_connections
 from django.http import HttpResponse, StreamingHttpResponse
 from django.urls import Resolver404, resolve
 
-from core.config import Config
-from core.errors import EntityTooLarge, StoreError
-from core.io import bridge
-from core.io.progress import StallWatchdog
-from core.observability import metrics
-from core.request_context import RequestContext, acting_as
 from objects import blocking
-from objstore_namespace import membership
-from objstore_namespace.routing import router_of
+from objstore_api.rest import problems
+from objstore_api.rest.transfers import Download, PendingResponse
+from objstore_core.base.config import Config
+from objstore_core.base.errors import EntityTooLarge, StoreError
+from objstore_core.base.io import bridge
+from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.observability import metrics
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_features.namespace import membership
+from objstore_features.namespace.routing import router_of
 from objstore_site.console import forwarding
 from objstore_site.console.cells import Forward
 from objstore_site.console.exchange import SEND_BYTES, Exchange, Message, Receive, Send
 from objstore_site.console.history import RestHistory
-from rest import problems
-from rest.transfers import Download, PendingResponse
 
 log = logging.getLogger(__name__)
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from django.http import HttpRequest, HttpResponse
 
-from core import request_context
-from core.names import new_id
+from objstore_core.base import request_context
+from objstore_core.base.names import new_id
 from objstore_site.console import peers
 
 

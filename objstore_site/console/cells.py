@@ -23,23 +23,23 @@ from django.template.loader import render_to_string
 from django.urls import Resolver404, resolve
 from rest_framework.permissions import SAFE_METHODS
 
-from core import namespace
-from core.errors import StoreError
-from core.io import bridge
-from dashboard.middleware import POLICY
 from objects.services import presign
-from objstore_namespace import membership
-from objstore_namespace.directory import propagation
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination, isolation_error
-from objstore_namespace.transport.connection import Headers
-from objstore_namespace.transport.forwarding import Envelope
-from objstore_namespace.transport.pool import pool_of
+from objstore_api.dashboard.middleware import POLICY
+from objstore_api.rest import cells, problems
+from objstore_api.rest.views import ApiView
+from objstore_core.base import namespace
+from objstore_core.base.errors import StoreError
+from objstore_core.base.io import bridge
+from objstore_core.tenants import tokens
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import propagation
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination, isolation_error
+from objstore_features.namespace.transport.connection import Headers
+from objstore_features.namespace.transport.forwarding import Envelope
+from objstore_features.namespace.transport.pool import pool_of
 from objstore_site.console import peers
 from objstore_site.console.peers import ENVELOPE
-from rest import cells, problems
-from rest.views import ApiView
-from tenants import tokens
 
 CONSOLE = "console"
 _SESSION_HEADER = "X-Objstore-Session"

@@ -10,12 +10,18 @@ from urllib.parse import unquote_to_bytes
 
 from django.http.response import HttpResponseBase
 
-from core.errors import EntityTooLarge, IncompleteBody, InvalidRequest, InvalidURI, RequestTimeout
-from core.io import progress
-from core.io.streams import PIECE, SMALL
+from objstore_api.rest.transfers import RAW_HEADERS
+from objstore_api.rest.views import TLS_VERSION
+from objstore_core.base.errors import (
+    EntityTooLarge,
+    IncompleteBody,
+    InvalidRequest,
+    InvalidURI,
+    RequestTimeout,
+)
+from objstore_core.base.io import progress
+from objstore_core.base.io.streams import PIECE, SMALL
 from objstore_site.console.peers import ENVELOPE
-from rest.transfers import RAW_HEADERS
-from rest.views import TLS_VERSION
 
 Message = dict[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -25,7 +31,7 @@ SEND_BYTES = 256 << 10
 
 
 class Exchange:
-    """An ASGI request. It is also a `core.io.streams.Body`."""
+    """An ASGI request. It is also a `objstore_core.base.io.streams.Body`."""
 
     def __init__(self, scope: Message, receive: Receive, send: Send, timeout_s: float) -> None:
         self._scope, self._receive, self._send, self._timeout_s = scope, receive, send, timeout_s

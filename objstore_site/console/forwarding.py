@@ -8,13 +8,13 @@ from typing import IO, Any
 from django.conf import settings
 from django.http import HttpResponse
 
-from core.errors import CellUnavailable
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.connection import Headers
-from objstore_namespace.transport.forwarding import Envelope, forward
+from objstore_api.rest import problems
+from objstore_core.base.errors import CellUnavailable
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.connection import Headers
+from objstore_features.namespace.transport.forwarding import Envelope, forward
 from objstore_site.console.cells import CONSOLE, Forward
 from objstore_site.console.exchange import Message, Receive, Send
-from rest import problems
 
 _FRAMING = (b"content-length", b"transfer-encoding", b"expect")
 

@@ -13,12 +13,12 @@ from django.db import connection
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
-from activity.recorder import Failure, Recorder
 from buckets.values import BucketView
-from core.request_context import RequestContext
-from objstore_django import statements
+from objstore_api.rest import problems
+from objstore_core.base.request_context import RequestContext
+from objstore_core.django_helpers import statements
+from objstore_features.activity.recorder import Failure, Recorder
 from objstore_site.console.exchange import Exchange, Message
-from rest import problems
 
 
 class RestHistory:

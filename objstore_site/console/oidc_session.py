@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from django.utils.deprecation import MiddlewareMixin
 from django.utils.functional import SimpleLazyObject
 
-from tenants.iam import linked_logins
+from objstore_core.tenants.iam import linked_logins
 
 
 class RequireOidcLink(MiddlewareMixin):

@@ -7,8 +7,8 @@ from typing import Any
 
 from django.http import HttpRequest
 
-from core.config import config
-from core.proxies import TrustedProxies, parse_address
+from objstore_core.base.config import config
+from objstore_core.base.proxies import TrustedProxies, parse_address
 
 # In the scope and the WSGI environment of a request that another cell has forwarded.
 ENVELOPE = "objstore.envelope"

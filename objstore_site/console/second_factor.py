@@ -11,10 +11,10 @@ from django.utils.deprecation import MiddlewareMixin
 from django.utils.functional import SimpleLazyObject
 from django_htmx.http import HttpResponseClientRedirect
 
-from core.config import config
-from rest.problems import problem
-from tenants import second_factor
-from tenants.models import SecondFactor
+from objstore_api.rest.problems import problem
+from objstore_core.base.config import config
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.models import SecondFactor
 
 # All that a log-in can reach until it has set up a required second factor.
 _ENROLMENT_PATHS = (

@@ -16,12 +16,12 @@ import uvicorn
 from django.db import Error as DatabaseError
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from core import namespace
-from core.config import Config
-from core.errors import ConfigurationError, StoreError
-from core.io import bridge, descriptors
-from core.observability import metrics
-from core.tls import server_context
+from objstore_core.base import namespace
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.io import bridge, descriptors
+from objstore_core.base.observability import metrics
+from objstore_core.base.tls import server_context
 
 log = logging.getLogger(__name__)
 

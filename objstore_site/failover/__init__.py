@@ -1,1 +1,1 @@
-"""High availability of the embedded servers: Patroni, etcd, Redis and the agent of each host."""
+"""Automatic failover of the embedded servers: Patroni, etcd, Redis and the agent of each host."""

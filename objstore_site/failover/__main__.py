@@ -11,15 +11,15 @@ import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from core.config import config
-from core.errors import StoreError
-from core.observability import logs
-from objstore_site.ha import certificates, members
-from objstore_site.ha.agent import Agent
-from objstore_site.ha.etcd import EtcdError
-from objstore_site.ha.reports import Report, view_file
-from objstore_site.ha.roster import Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.config import config
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import logs
+from objstore_site.failover import certificates, members
+from objstore_site.failover.agent import Agent
+from objstore_site.failover.etcd import EtcdError
+from objstore_site.failover.reports import Report, view_file
+from objstore_site.failover.roster import Roster
+from objstore_site.failover.site import Site
 from objstore_site.hosts.network import listening_ip
 
 
@@ -96,7 +96,7 @@ async def _serve(site: Site) -> None:
 
 
 def main() -> None:
-    """`python -m objstore_site.ha`, which the runner starts."""
+    """`python -m objstore_site.failover`, which the runner starts."""
     logs.set_up("agent", config().logs.level)
     site = Site.of(config())
     assert site is not None

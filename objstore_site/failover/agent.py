@@ -17,22 +17,22 @@ import aiohttp
 import msgspec
 from msgspec.structs import replace
 
-from core import clock
-from core.errors import InvalidRequest
-from core.observability import metrics
-from objstore_site.ha import certificates, etcd, guards, overview
-from objstore_site.ha.coordinator import Coordinator, Situation
-from objstore_site.ha.database import DatabaseState, LocalDatabase
-from objstore_site.ha.etcd import Entry, Etcd, EtcdError
-from objstore_site.ha.peers import Peers
-from objstore_site.ha.relay import RedisRelay
-from objstore_site.ha.reports import Report, View, view_file
-from objstore_site.ha.roster import Host, Profile, Roster
-from objstore_site.ha.site import Site, replace_quickly
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.observability import metrics
+from objstore_site.failover import certificates, etcd, guards, overview
+from objstore_site.failover.coordinator import Coordinator, Situation
+from objstore_site.failover.database import DatabaseState, LocalDatabase
+from objstore_site.failover.etcd import Entry, Etcd, EtcdError
+from objstore_site.failover.peers import Peers
+from objstore_site.failover.relay import RedisRelay
+from objstore_site.failover.reports import Report, View, view_file
+from objstore_site.failover.roster import Host, Profile, Roster
+from objstore_site.failover.site import Site, replace_quickly
 from objstore_site.hosts import membership
 from storage_nodes.node import keyfile, tls
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_site.ha.agent")
 
 _EVERY_S, _WITHOUT_PRIMARY_EVERY_S = 1.0, 0.3
 _LISTEN_FIRST_S = 6.0

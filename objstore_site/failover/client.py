@@ -10,12 +10,12 @@ from contextlib import suppress
 import msgspec
 import urllib3
 
-from core.errors import InvalidRequest
-from objstore_site.ha import certificates
-from objstore_site.ha.members import patroni_url
-from objstore_site.ha.reports import Report, agent_url
-from objstore_site.ha.roster import Host, Profile, Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.errors import InvalidRequest
+from objstore_site.failover import certificates
+from objstore_site.failover.members import patroni_url
+from objstore_site.failover.reports import Report, agent_url
+from objstore_site.failover.roster import Host, Profile, Roster
+from objstore_site.failover.site import Site
 
 
 class Agents:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from core.errors import InvalidRequest
-from objstore_site.ha import selection
-from objstore_site.ha.client import Agents, primary_of
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Role, Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.errors import InvalidRequest
+from objstore_site.failover import selection
+from objstore_site.failover.client import Agents, primary_of
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Role, Roster
+from objstore_site.failover.site import Site
 from objstore_site.local.programs import FETCHED_WITHIN_S
 from objstore_site.local.waiting import NotInTime, wait_until
 

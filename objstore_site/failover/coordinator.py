@@ -16,14 +16,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from objstore_site.ha import selection
-from objstore_site.ha.etcd import Etcd, Member
-from objstore_site.ha.members import peer_url, synchronous_settings
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Host, Role, Roster
-from objstore_site.ha.selection import MEMBERS
+from objstore_site.failover import selection
+from objstore_site.failover.etcd import Etcd, Member
+from objstore_site.failover.members import peer_url, synchronous_settings
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Role, Roster
+from objstore_site.failover.selection import MEMBERS
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_site.ha.coordinator")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,10 +13,10 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from core import clock
-from core.io.files import replace_durably
-from objstore_site.ha.roster import Roster
-from objstore_site.ha.site import Site
+from objstore_core.base import clock
+from objstore_core.base.io.files import replace_durably
+from objstore_site.failover.roster import Roster
+from objstore_site.failover.site import Site
 from objstore_site.local import privileges
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.postgres import EmbeddedPostgres, create_database

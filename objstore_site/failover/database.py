@@ -9,7 +9,7 @@ from typing import Any
 
 import psycopg
 
-from objstore_site.ha.reports import Standby
+from objstore_site.failover.reports import Standby
 from objstore_site.local.postgres import USER
 
 _TIMEOUT_S = 3.0

@@ -9,7 +9,7 @@ from typing import Any
 
 import aiohttp
 
-from objstore_site.ha.members import ETCD_CLIENT_PORT, peer_url
+from objstore_site.failover.members import ETCD_CLIENT_PORT, peer_url
 from objstore_site.hosts.network import bracketed
 
 PREFIX = "/service/objstore/"

@@ -13,16 +13,16 @@ from typing import Any
 import aiohttp
 import psutil
 
-from objstore_site.ha.database import DatabaseState
-from objstore_site.ha.etcd import LEADER, Entry, Etcd
-from objstore_site.ha.members import PATRONI_PORT, patroni_url
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Host, Roster
-from objstore_site.ha.site import Site
+from objstore_site.failover.database import DatabaseState
+from objstore_site.failover.etcd import LEADER, Entry, Etcd
+from objstore_site.failover.members import PATRONI_PORT, patroni_url
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Roster
+from objstore_site.failover.site import Site
 from objstore_site.hosts.membership import POSTGRES_PORT
 from objstore_site.local.postgres import EmbeddedPostgres
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_site.ha.guards")
 
 # It ends before another host can be promoted, which takes a lease of 20 s.
 _PATRONI_SILENT_S = 13.0

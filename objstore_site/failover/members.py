@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from core.config import Config
-from objstore_site.ha.roster import Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config
+from objstore_site.failover.roster import Roster
+from objstore_site.failover.site import Site
 from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
 from objstore_site.hosts.network import bracketed, listening_ip
 from objstore_site.local import ports, programs

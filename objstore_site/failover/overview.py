@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from urllib.parse import unquote
 
-from core import clock
-from core.config import Config
-from core.config import config as current_config
-from core.observability import metrics
-from objstore_site.ha.reports import Report, View, read_view
-from objstore_site.ha.roster import Host, Roster
-from objstore_site.ha.site import Site
+from objstore_core.base import clock
+from objstore_core.base.config import Config
+from objstore_core.base.config import config as current_config
+from objstore_core.base.observability import metrics
+from objstore_site.failover.reports import Report, View, read_view
+from objstore_site.failover.roster import Host, Roster
+from objstore_site.failover.site import Site
 from objstore_site.local.home import Home
 from storage_nodes.cluster.members import Database, HostState, Members, Mode
 

@@ -10,10 +10,10 @@ from time import monotonic
 import aiohttp
 import msgspec
 
-from objstore_site.ha.reports import Report, agent_url
-from objstore_site.ha.roster import Profile
+from objstore_site.failover.reports import Report, agent_url
+from objstore_site.failover.roster import Profile
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_site.ha.peers")
 
 _FRESH_S = 5.0
 _TIMEOUT = aiohttp.ClientTimeout(total=2)

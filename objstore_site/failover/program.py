@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from core.config import environment
+from objstore_core.base.config import environment
 from objstore_site.local import privileges
 from objstore_site.local.marks import MARK
 

@@ -14,10 +14,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from objstore_site.ha.roster import Host
+from objstore_site.failover.roster import Host
 from objstore_site.hosts.membership import REDIS_PORT
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_site.ha.relay")
 
 _TIMEOUT_S = 1.0
 # The Redis in use may be late this often in a row before another is chosen.

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import msgspec
 
-from core import clock
-from objstore_site.ha.roster import Profile, Roster
+from objstore_core.base import clock
+from objstore_site.failover.roster import Profile, Roster
 from objstore_site.hosts.network import bracketed
 
 # An agent writes its view about once a second.

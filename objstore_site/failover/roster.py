@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
 
 AGENT_PORT = 8009
 _VERSION = 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable
 
-from objstore_site.ha.roster import Host, Profile, Role, Roster
+from objstore_site.failover.roster import Host, Profile, Role, Roster
 
 MEMBERS = 3
 

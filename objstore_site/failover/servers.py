@@ -13,13 +13,13 @@ from pathlib import Path
 import psycopg
 import yaml
 
-from core.config import Config, environment
-from core.io.files import replace_durably
-from objstore_site.ha import certificates, data_directory, members
-from objstore_site.ha.program import Program
-from objstore_site.ha.reports import View, read_view, view_file
-from objstore_site.ha.roster import Role, Roster
-from objstore_site.ha.site import Site, replace_quickly
+from objstore_core.base.config import Config, environment
+from objstore_core.base.io.files import replace_durably
+from objstore_site.failover import certificates, data_directory, members
+from objstore_site.failover.program import Program
+from objstore_site.failover.reports import View, read_view, view_file
+from objstore_site.failover.roster import Role, Roster
+from objstore_site.failover.site import Site, replace_quickly
 from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
 from objstore_site.local import privileges, programs
 from objstore_site.local.child import Child
@@ -82,7 +82,7 @@ class ClusterServers:
         replace_quickly(site.hosts_file, site.database_hosts(self._roster).encode())
         site.store_roster(self._roster)
         log = site.home.logs / "agent.log"
-        self._launch(Child("agent", ["objstore_site.ha"], self._python(), log, 0))
+        self._launch(Child("agent", ["objstore_site.failover"], self._python(), log, 0))
 
     def pause(self) -> list[Child]:
         """Say that the store is stopped. Returns what offers the drives to a rebuild."""

@@ -11,10 +11,10 @@ from urllib.parse import quote
 
 from psycopg.conninfo import make_conninfo
 
-from core.config import Config
-from core.errors import ConfigurationError
-from objstore_site.ha import roster as rosters
-from objstore_site.ha.roster import Host, Profile, Roster
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
+from objstore_site.failover import roster as rosters
+from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.hosts import membership
 from objstore_site.hosts.membership import FIRST_NODE, Membership
 from objstore_site.hosts.network import bracketed

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from core.config import Config
-from objstore_site.ha import certificates
-from objstore_site.ha.roster import Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config
+from objstore_site.failover import certificates
+from objstore_site.failover.roster import Roster
+from objstore_site.failover.site import Site
 from objstore_site.running import Servers
 
 

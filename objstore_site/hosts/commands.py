@@ -14,16 +14,17 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 from django.db import OperationalError
 
-from core.config import config
-from jobs.progress_bar import wait_with_progress
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from objstore_site.backups.cluster import DAMAGE_FOUND, FromBackup
-from objstore_site.ha import conversion, members, recovery
-from objstore_site.ha.site import Site
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.jobs.progress_bar import wait_with_progress
+from objstore_core.tenants import audit
+from objstore_site.failover import conversion, members
+from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, network, removal, shared_settings
+from objstore_site.recovery import lost_database as recovery
+from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup
 from storage_nodes.cluster import restarts
 from storage_nodes.models import Drive
-from tenants import audit
 
 # Gateways read the nodes' states once a second.
 _GATEWAYS_NOTICE_S = 3.0

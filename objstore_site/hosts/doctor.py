@@ -11,25 +11,25 @@ import psutil
 from django.db import DatabaseError, connection
 from django.db.migrations.executor import MigrationExecutor
 
-from core import clock
-from core.config import Config
-from core.errors import CapabilityRefused, StoreError
-from core.version import VERSION
-from kms import control
-from kms.models import KmsKey
-from objstore_django import statements
-from objstore_site.backups import findings as backup_findings
+from objstore_core.base import clock
+from objstore_core.base.config import Config
+from objstore_core.base.errors import CapabilityRefused, StoreError
+from objstore_core.base.version import VERSION
+from objstore_core.django_helpers import statements
+from objstore_core.kms import control
+from objstore_core.kms.models import KmsKey
+from objstore_core.tenants.keyring import keyring
 from objstore_site.hosts import redundancy, service, shared_settings, sharing
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
+from objstore_site.recovery import findings as backup_findings
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import keyfile, system_disk
 from storage_nodes.node.host import this_host
 from storage_nodes.stores.http import HttpNode
-from tenants.keyring import keyring
 
 MAX_SKEW_S = 2.0
 _SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."

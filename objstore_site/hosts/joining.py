@@ -17,12 +17,12 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec.structs import replace as replace_fields
 
-from core.config import Config
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
-from objstore_site.ha import members, urls
-from objstore_site.ha import roster as rosters
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
+from objstore_site.failover import members, urls
+from objstore_site.failover import roster as rosters
+from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, network
 from objstore_site.hosts.membership import Membership
 from objstore_site.local.drives import remember_drives, validate_drives

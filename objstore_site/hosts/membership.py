@@ -8,10 +8,10 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from urllib.parse import quote
 
-from core.config import apply_flags, config
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
-from core.settings.sources import RawValue
+from objstore_core.base.config import apply_flags, config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
+from objstore_core.base.settings.sources import RawValue
 from objstore_site.hosts import remembered
 from objstore_site.hosts.network import bracketed
 

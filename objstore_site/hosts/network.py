@@ -7,7 +7,7 @@ import socket
 from contextlib import suppress
 from ipaddress import ip_address
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 
 _HOST_NAME = re.compile(r"(?=.{1,253}$)([a-z0-9][a-z0-9-]{0,62}\.)*[a-z][a-z0-9-]{0,62}")
 # Debian's installer maps a host's own name to this loopback address.

@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 from django.core.management.base import CommandError
 from msgspec.structs import replace
 
-from core.config import Config, Swift, config
-from objstore_django.commands import Answer, NounCommand, Options, number
-from objstore_site.ha.roster import Profile
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config, Swift, config
+from objstore_core.django_helpers.commands import Answer, NounCommand, Options, number
+from objstore_site.failover.roster import Profile
+from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, network, proxy_files
 from objstore_site.hosts.proxy_files import Backend, Balancer
 from storage_nodes.models import Drive

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from objstore_site.hosts.network import bracketed
 
 _HEADING = "# From `objstore cluster proxy-config`. Generate it again when the hosts change."

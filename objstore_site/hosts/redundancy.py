@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from buckets.models import Bucket
-from core.config import Config
 from objects.models import RemoteCopy
 from objects.services.reports import durability_report
+from objstore_core.base.config import Config
 from objstore_site.hosts.findings import Finding
 from storage_nodes.cluster import default_policy, exposure
 from storage_nodes.cluster.status_text import size_text

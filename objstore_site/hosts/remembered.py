@@ -12,10 +12,10 @@ from dataclasses import asdict, dataclass, field, replace
 from fnmatch import fnmatch
 from pathlib import Path
 
-from core.config import apply_flags, config, environment, settings
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
-from core.settings.sources import RawValue
+from objstore_core.base.config import apply_flags, config, environment, settings
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
+from objstore_core.base.settings.sources import RawValue
 
 _VERSION = 1
 # Settings that must agree between hosts.

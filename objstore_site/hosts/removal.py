@@ -6,18 +6,18 @@ from collections.abc import Callable, Collection
 
 from django.db import transaction
 
-from core.errors import InvalidRequest
-from core.wording import counted
-from jobs.models import Job
-from objstore_site.ha import selection
-from objstore_site.ha.client import Agents, offers_drives, primary_of
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Host, Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.wording import counted
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
+from objstore_site.failover import selection
+from objstore_site.failover.client import Agents, offers_drives, primary_of
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Roster
+from objstore_site.failover.site import Site
 from objstore_site.local.waiting import NotInTime, wait_until
 from storage_nodes.cluster import draining, drives, redundancy
 from storage_nodes.models import Drive, Node
-from tenants import audit
 
 _HANDOVER_WITHIN_S = 90.0
 

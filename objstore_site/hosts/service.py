@@ -8,13 +8,13 @@ from dataclasses import asdict
 from django.core.management.base import CommandError
 from django.db import OperationalError
 
-from core.config import Config, config
 from objects.services.reports import availability
-from objstore_backup import status as backup_status
-from objstore_django.commands import Answer, Options, table
-from objstore_site.ha import overview
-from objstore_site.ha.client import Agents, primary_of
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config, config
+from objstore_core.django_helpers.commands import Answer, Options, table
+from objstore_features.backup import status as backup_status
+from objstore_site.failover import overview
+from objstore_site.failover.client import Agents, primary_of
+from objstore_site.failover.site import Site
 from objstore_site.hosts.findings import Finding
 from storage_nodes.cluster import exposure
 from storage_nodes.cluster import status as storage_status

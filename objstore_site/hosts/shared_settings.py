@@ -9,16 +9,16 @@ from pathlib import Path
 
 from django.db import transaction
 
-from core.config import Config
-from core.errors import InvalidArgument
-from core.settings.sources import normalize_key, unknown_setting
-from core.tls import server_context
-from objstore_django import statements
+from objstore_core.base.config import Config
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.settings.sources import normalize_key, unknown_setting
+from objstore_core.base.tls import server_context
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
 from objstore_site.hosts import membership, remembered
 from objstore_site.hosts.findings import Finding
 from objstore_site.processes.usable import refuse_unusable_settings
 from storage_nodes.models import ClusterSetting
-from tenants import audit
 
 _MAX_VALUE_CHARACTERS = 4096
 

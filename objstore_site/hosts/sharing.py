@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from core.config import Config
-from objstore_events import targets
-from objstore_events.models import EventTarget
+from objstore_core.base.config import Config
+from objstore_features.events import targets
+from objstore_features.events.models import EventTarget
+from objstore_features.replication.models import Remote
+from objstore_features.replication.peers import claims, remotes
+from objstore_features.replication.transfers import links
 from objstore_site.hosts.findings import Finding
-from replication import claims, links, remotes
-from replication.models import Remote
 
 
 def check(config: Config) -> Iterator[Finding]:

@@ -12,10 +12,10 @@ from urllib.parse import quote
 import redis
 from cryptography import x509
 
-from core.config import Config
-from core.errors import ConfigurationError
-from core.key_files import Kind, Phase
-from core.settings.redis_url import RedisAddress
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.key_files import Kind, Phase
+from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site.hosts import membership
 from objstore_site.keys.nodes import own_file
 from objstore_site.running import read_servers

@@ -13,7 +13,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
-from core.errors import BadFormat
+from objstore_core.base.errors import BadFormat
 
 MAX_BYTES = 16 << 20
 _NAME, _VERSION = "objstore keys", 1

@@ -7,11 +7,11 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from core import clock, key_files
-from core.config import Config
-from core.errors import ConfigurationError, InvalidArgument
-from core.io.files import create_durably, replace_durably
-from core.key_files import Kind, Phase
+from objstore_core.base import clock, key_files
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError, InvalidArgument
+from objstore_core.base.io.files import create_durably, replace_durably
+from objstore_core.base.key_files import Kind, Phase
 from objstore_site.keys import export_format
 from objstore_site.local.home import Home
 

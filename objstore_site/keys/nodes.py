@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 
 from django.db import connection
 
-from core import key_files
-from core.config import config
-from core.errors import InvalidArgument, StoreError
-from core.key_files import KeyFile, Kind, Phase
+from objstore_core.base import key_files
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument, StoreError
+from objstore_core.base.key_files import KeyFile, Kind, Phase
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import key_envelope, keyfile
 from storage_nodes.stores.http import HttpNode

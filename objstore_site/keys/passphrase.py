@@ -6,7 +6,7 @@ import getpass
 import sys
 from pathlib import Path
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 
 MIN_LENGTH = 12
 _MAX_BYTES = 4096

@@ -11,17 +11,17 @@ from typing import Any
 from django.db.models import Model
 
 from buckets.models import StorageClass, TempUrlKey
-from core import crypto, failpoints
-from core.errors import BadFormat
-from kms.models import KmsKey
-from kms.providers.base import LOCAL
-from objstore_backup.models import BackupSettings
-from objstore_cdn.models import Cdn
-from objstore_events.models import EventTarget
-from objstore_namespace.models import Namespace
-from replication.models import Remote
-from tenants.iam.models import IamSession
-from tenants.models import AccessKey, SecondFactor
+from objstore_core.base import crypto, failpoints
+from objstore_core.base.errors import BadFormat
+from objstore_core.kms.models import KmsKey
+from objstore_core.kms.providers.base import LOCAL
+from objstore_core.tenants.iam.models import IamSession
+from objstore_core.tenants.models import AccessKey, SecondFactor
+from objstore_features.backup.models import BackupSettings
+from objstore_features.cdn.models import Cdn
+from objstore_features.events.models import EventTarget
+from objstore_features.namespace.models import Namespace
+from objstore_features.replication.models import Remote
 
 _PAGE = 500
 RESEALED_ONE = failpoints.declare(

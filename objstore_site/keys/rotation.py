@@ -15,19 +15,24 @@ from pathlib import Path
 
 from django.db import DatabaseError, connection
 
-from core import clock, failpoints, key_files
-from core.errors import ConfigurationError, InvalidArgument, OperationAborted, StoreError
-from core.io.files import replace_durably
-from core.key_files import KeyFile, Kind, Phase
-from objstore_django import statements
-from objstore_django.commands import ACTOR
+from objstore_core.base import clock, failpoints, key_files
+from objstore_core.base.errors import (
+    ConfigurationError,
+    InvalidArgument,
+    OperationAborted,
+    StoreError,
+)
+from objstore_core.base.io.files import replace_durably
+from objstore_core.base.key_files import KeyFile, Kind, Phase
+from objstore_core.django_helpers import statements
+from objstore_core.django_helpers.commands import ACTOR
+from objstore_core.tenants import audit
+from objstore_core.tenants.keyring import keyring
 from objstore_site.keys import nodes, resealing
 from objstore_site.keys.nodes import NodeState
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Node
 from storage_nodes.node import capability
-from tenants import audit
-from tenants.keyring import keyring
 
 # What the old node key has signed stays valid this long.
 GRACE_S = capability.LIFETIME_S + capability.SKEW_S

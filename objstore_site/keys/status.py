@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from core import key_files
-from core.config import Config
-from core.key_files import Kind, Phase
-from objstore_django.commands import table
+from objstore_core.base import key_files
+from objstore_core.base.config import Config
+from objstore_core.base.key_files import Kind, Phase
+from objstore_core.django_helpers.commands import table
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import authority, nodes, resealing
 from objstore_site.keys.nodes import NodeState

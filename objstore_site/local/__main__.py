@@ -8,10 +8,10 @@ import importlib
 import os
 import sys
 
-from core.config import apply_flags, config, environment
-from core.errors import ConfigurationError
-from core.settings.flags import read_flags, settings_parser
-from core.settings.sources import RawValue
+from objstore_core.base.config import apply_flags, config, environment
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings.flags import read_flags, settings_parser
+from objstore_core.base.settings.sources import RawValue
 from objstore_site.hosts import membership, remembered
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal

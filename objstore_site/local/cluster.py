@@ -17,10 +17,10 @@ from pathlib import Path
 import psutil
 import urllib3
 
-from core.config import environment
-from core.errors import ConfigurationError
-from objstore_imports.isolation import python_command
-from objstore_site.ha.reports import read_view
+from objstore_core.base.config import environment
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.isolation import python_command
+from objstore_site.failover.reports import read_view
 from objstore_site.hosts import membership
 from objstore_site.local import marks
 from objstore_site.local.complaint import Complaint

@@ -10,8 +10,8 @@ import secrets
 from collections.abc import Mapping
 from pathlib import Path
 
-from core.config import Config
-from core.io.files import create_durably, replace_durably
+from objstore_core.base.config import Config
+from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_site.running import reachable
 
 

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from itertools import permutations
 from pathlib import Path
 
-from core.config import Config
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
 from storage_nodes.node.identity import IDENTITY
 
 _FILE = "drives.json"

@@ -5,8 +5,8 @@ from __future__ import annotations
 import importlib
 from collections.abc import Hashable, Sequence
 
-from core.config import Config
-from core.wording import counted
+from objstore_core.base.config import Config
+from objstore_core.base.wording import counted
 from objstore_site.hosts import membership
 from storage_nodes.policy import StoragePolicy
 
@@ -40,7 +40,7 @@ def describe_service(config: Config) -> str:
     if membership.read(config.home) is None and not config.database.url:
         return "The service stops with this host. Three hosts make it highly available."
     # By name: only hosts of a cluster need what it loads.
-    overview = importlib.import_module("objstore_site.ha.overview")
+    overview = importlib.import_module("objstore_site.failover.overview")
     fails_over, reason = overview.current(config).host_loss()
     if fails_over is False:
         reason = f"For now, the service does not survive the loss of a host. {reason}"

@@ -15,7 +15,7 @@ import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from core.config import Nodes
+from objstore_core.base.config import Nodes
 from objstore_site.local.complaint import Complaint
 
 # Starting needs room for a database, its log and a few drives' first files.

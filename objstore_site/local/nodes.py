@@ -11,9 +11,9 @@ from uuid import UUID
 from django.core.management.base import CommandError
 from django.db import transaction
 
-from core.config import Config
-from core.errors import InvalidRequest
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config
+from objstore_core.base.errors import InvalidRequest
+from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, removal
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
 from storage_nodes.cluster import policy_record, registration

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from core.config import Config, environment
+from objstore_core.base.config import Config, environment
 from objstore_site.local.child import Child
 from objstore_site.local.fork_server import ForkServer, Independent
 from objstore_site.local.home import Home
@@ -21,7 +21,7 @@ from objstore_site.running import Servers
 REPOSITORY = Path(__file__).resolve().parent.parent.parent
 # glibc keeps freed memory in an arena per thread, and what large bodies leave there makes a process
 # grow without end. Gateways and workers, which need their buffers again at once, then keep more of
-# it themselves (core/io/malloc.py). The image and the units say the same.
+# it themselves (objstore_core/base/io/malloc.py). The image and the units say the same.
 MALLOC = {
     "MALLOC_ARENA_MAX": "2",
     "MALLOC_MMAP_THRESHOLD_": "262144",

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import psutil
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.hosts import membership, network
 from objstore_site.local.complaint import Complaint
 

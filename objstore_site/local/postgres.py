@@ -21,7 +21,7 @@ import psutil
 import psycopg
 from psycopg import sql
 
-from core.io.files import replace_durably
+from objstore_core.base.io.files import replace_durably
 from objstore_site.hosts.membership import Membership
 from objstore_site.local import privileges, programs
 from objstore_site.local.home import LONGEST_SOCKET_DIRECTORY

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
-from objstore_imports.isolation import python_command
+from objstore_core.base.isolation import python_command
 from objstore_site.local.plan import REPOSITORY
 
 CHANNEL = "conda-forge"

@@ -11,7 +11,7 @@ from urllib.parse import quote
 import psutil
 import redis
 
-from core.io.files import replace_durably
+from objstore_core.base.io.files import replace_durably
 from objstore_site.hosts.membership import REDIS_PORT, Membership
 from objstore_site.local import privileges, programs
 from objstore_site.local.postgres import is_alive

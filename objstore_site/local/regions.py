@@ -12,8 +12,8 @@ from pathlib import Path
 
 import urllib3
 
-from core.config import environment
-from objstore_imports.isolation import python_command
+from objstore_core.base.config import environment
+from objstore_core.base.isolation import python_command
 from objstore_site.local import credentials
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal

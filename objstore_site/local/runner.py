@@ -22,11 +22,10 @@ from time import monotonic
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from core.config import Config
-from core.config import config as current_config
-from core.namespace import ISOLATED, JOINED_FILE
-from core.tls import server_context
-from objstore_site.backups import last_run
+from objstore_core.base.config import Config
+from objstore_core.base.config import config as current_config
+from objstore_core.base.namespace import ISOLATED, JOINED_FILE
+from objstore_core.base.tls import server_context
 from objstore_site.hosts import membership, remembered
 from objstore_site.local import credentials, marks
 from objstore_site.local.child import Child, shorten
@@ -41,11 +40,12 @@ from objstore_site.local.terminal import Terminal
 from objstore_site.processes import safety
 from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings
+from objstore_site.recovery import last_run
 from objstore_site.running import forget_servers, write_servers
 from storage_nodes.node import system_disk
 
 if TYPE_CHECKING:
-    from objstore_site.ha.servers import ClusterServers
+    from objstore_site.failover.servers import ClusterServers
 
 READY_WITHIN_S = 180.0
 # In a cluster, the jobs that would make a gateway ready may have to run on this host.
@@ -414,7 +414,7 @@ def _cluster_servers(config: Config) -> ClusterServers | None:
     if membership.read(config.home) is None:
         return None
     # By name: a single store needs nothing of what it loads.
-    servers = importlib.import_module("objstore_site.ha.servers")
+    servers = importlib.import_module("objstore_site.failover.servers")
     found: ClusterServers | None = servers.ClusterServers.of(config)
     return found
 

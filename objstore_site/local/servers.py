@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 from dataclasses import dataclass
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.hosts import membership
 from objstore_site.local import programs
 from objstore_site.local.home import Home

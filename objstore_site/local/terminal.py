@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.running import reachable
 
 

@@ -17,7 +17,7 @@ from django.apps import apps
 from django.db import ProgrammingError, connection, transaction
 from django.db.backends.utils import CursorWrapper
 
-from journal import registry, triggers
+from storage_nodes.journal import registry, triggers
 
 # Any number: whoever installs is alone in doing so.
 _LOCK = 0x0B7EC7

@@ -1,7 +1,7 @@
 """The gateway's processes: one that listens and watches, and as many that serve.
 
 Here: the listening socket, the workers and their replacement, stopping without breaking requests.
-Not here: HTTP on a connection (s3.http.connection), S3 (s3.gateway).
+Not here: HTTP on a connection (objstore_api.s3.http.connection), S3 (objstore_api.s3.gateway).
 
 Every worker accepts from the one socket its parent opened, so connections go to whoever is free,
 and none is lost while a dead worker is being replaced: at once, but ever later when its successors
@@ -26,13 +26,13 @@ from typing import Any, NoReturn
 
 import uvloop
 
-from core.config import Config
-from core.errors import ConfigurationError
-from core.io import descriptors
-from core.proxies import behind_proxies
-from core.tls import server_context
+from objstore_api.s3.http.connections import Connections
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import descriptors
+from objstore_core.base.proxies import behind_proxies
+from objstore_core.base.tls import server_context
 from objstore_site.local import privileges
-from s3.http.connections import Connections
 
 log = logging.getLogger("objstore.gateway")
 

@@ -7,8 +7,8 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from core.config import Config
-from core.io.files import replace_durably
+from objstore_core.base.config import Config
+from objstore_core.base.io.files import replace_durably
 from objstore_site.running import reachable
 
 

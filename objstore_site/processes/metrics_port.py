@@ -1,6 +1,6 @@
 """The metrics port: `/metrics` summed over all processes of this home, `/health`, `/ready`.
 
-Here: a small threaded server. Not here: what is counted (core.observability.metrics).
+Here: a small threaded server. Not here: what is counted (objstore_core.base.observability.metrics).
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import FrameType
 
-from core.config import config
-from core.observability import logs, metrics, peers
+from objstore_core.base.config import config
+from objstore_core.base.observability import logs, metrics, peers
 from objstore_site.processes.readiness import probe_roles
 
 log = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ import ssl
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.running import reachable
 
 

@@ -12,11 +12,11 @@ import logging
 import psycopg
 from redis.exceptions import RedisError
 
-from core.config import Config
-from core.db import conninfo
-from core.db.standbys import STANDBYS, Standbys
-from core.errors import ConfigurationError
-from core.settings.redis_url import RedisAddress
+from objstore_core.base.config import Config
+from objstore_core.base.db import conninfo
+from objstore_core.base.db.standbys import STANDBYS, Standbys
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings.redis_url import RedisAddress
 
 log = logging.getLogger(__name__)
 

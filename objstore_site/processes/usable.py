@@ -1,12 +1,13 @@
 """Settings that are right by themselves, and with which no write could succeed, are refused.
 
-Not here: how a value is written (core.config), what must hold of the servers (safety.py).
+Not here: how a value is written (objstore_core.base.config), what must hold of the servers
+(safety.py).
 """
 
 from __future__ import annotations
 
-from core.config import Config
-from core.errors import ConfigurationError, InvalidArgument
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError, InvalidArgument
 from storage_nodes.policy import LARGEST_PACKED, MOST_BESIDE_PAYLOAD, policy
 
 

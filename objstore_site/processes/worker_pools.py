@@ -11,9 +11,9 @@ import signal
 import subprocess
 from types import FrameType
 
-from core.config import Jobs
-from jobs.catalogue import FAMILIES
-from objstore_imports.isolation import python_command
+from objstore_core.base.config import Jobs
+from objstore_core.base.isolation import python_command
+from objstore_core.jobs.catalogue import FAMILIES
 from objstore_site.local import privileges
 
 STORAGE, EXTERNAL = "storage", "external"

@@ -1,1 +1,1 @@
-"""Restoring the database of a home from a backup."""
+"""Getting a lost database back: from a backup, a standby or the journal."""

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from core.errors import BackupError
-from objstore_backup import catalog
-from objstore_backup.destinations.opening import find_backups
-from objstore_imports.isolation import python_command
-from objstore_site.backups.restore import Restored
-from objstore_site.ha.recovery import Survey
-from objstore_site.ha.site import Site
+from objstore_core.base.errors import BackupError
+from objstore_core.base.isolation import python_command
+from objstore_features.backup import catalog
+from objstore_features.backup.destinations.opening import find_backups
+from objstore_site.failover.site import Site
+from objstore_site.recovery.lost_database import Survey
+from objstore_site.recovery.restore import Restored
 from storage_nodes.node import trash
 
 # The database was restored, but the data of some objects was not found.

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from core.config import Config
-from objstore_backup import status
+from objstore_core.base.config import Config
+from objstore_features.backup import status
 from objstore_site.hosts.findings import Finding
 
 _RETRY = "Remove the cause, then run `objstore backup create`."

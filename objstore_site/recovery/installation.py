@@ -1,4 +1,6 @@
-"""This host's PostgreSQL programs, as `objstore_backup.postgres.programs` asks for them."""
+"""This host's PostgreSQL programs, as `objstore_features.backup.postgres.programs` asks for
+them.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from core.errors import BackupUnavailable
+from objstore_core.base.errors import BackupUnavailable
 from objstore_site.local import privileges, programs
 
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from core.config import Config, apply_flags, config, settings
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
-from core.settings.sources import RawValue
+from objstore_core.base.config import Config, apply_flags, config, settings
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
+from objstore_core.base.settings.sources import RawValue
 
 FILE = "backup-destination.json"
 _KEYS = ("backup.destination", "backup.options_file")

@@ -17,14 +17,14 @@ from functools import partial
 import psycopg
 from msgspec.structs import replace
 
-from core.config import environment
-from core.errors import InvalidRequest
-from objstore_imports.isolation import python_command
-from objstore_site.ha import data_directory, members
-from objstore_site.ha.client import Agents, offers_drives, primary_of
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Host, Profile, Role, Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.config import environment
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.isolation import python_command
+from objstore_site.failover import data_directory, members
+from objstore_site.failover.client import Agents, offers_drives, primary_of
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Profile, Role, Roster
+from objstore_site.failover.site import Site
 from objstore_site.hosts.network import bracketed
 from objstore_site.local import marks
 from objstore_site.local.postgres import EmbeddedPostgres, create_database

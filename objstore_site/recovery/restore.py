@@ -9,18 +9,18 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-from core import clock
-from core.config import config
-from core.errors import BackupError
-from journal.rebuild.directories import Directory, open_all
-from objstore_backup import catalog, reconcile
-from objstore_backup.catalog import time_text
-from objstore_backup.destinations.opening import find_backups, served_drives
-from objstore_backup.postgres import recovery
-from objstore_django.commands import ACTOR
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import BackupError
+from objstore_core.django_helpers.commands import ACTOR
+from objstore_features.backup import catalog, reconcile
+from objstore_features.backup.catalog import time_text
+from objstore_features.backup.destinations.opening import find_backups, served_drives
+from objstore_features.backup.postgres import recovery
 from objstore_site.local import privileges
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres
+from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
 
 ACCESS_WARNING = (

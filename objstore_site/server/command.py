@@ -10,10 +10,10 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from core.config import apply_flags, config, environment, make_path_absolute
-from core.errors import ConfigurationError
-from core.settings.flags import read_flags, settings_parser
-from core.settings.sources import RawValue
+from objstore_core.base.config import apply_flags, config, environment, make_path_absolute
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings.flags import read_flags, settings_parser
+from objstore_core.base.settings.sources import RawValue
 from objstore_site.local import __main__ as local
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal

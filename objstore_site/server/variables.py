@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from core.settings.sources import RawValue
+from objstore_core.base.settings.sources import RawValue
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import webhooks
 

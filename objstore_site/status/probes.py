@@ -10,12 +10,12 @@ from typing import Any
 import psutil
 from django.db import DatabaseError, ProgrammingError, connection, transaction
 
-from core.config import Config
-from core.errors import ConfigurationError, StoreError
 from objects.services.reports import availability
-from objstore_backup import status as backup_status
-from objstore_site.backups import findings as backup_findings
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_features.backup import status as backup_status
 from objstore_site.processes import listeners, readiness, safety
+from objstore_site.recovery import findings as backup_findings
 from objstore_site.serve import ROLES
 from objstore_site.status.report import Problem, Report, State
 from objstore_site.status.storage import add_storage

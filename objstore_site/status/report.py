@@ -6,8 +6,8 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from core.version import VERSION
-from core.wording import counted
+from objstore_core.base.version import VERSION
+from objstore_core.base.wording import counted
 from storage_nodes.cluster.status_text import size_text
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from core.wording import counted
+from objstore_core.base.wording import counted
 from objstore_site.status.report import Problem, Report, State
 from storage_nodes.cluster.status_text import journal_line
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster import exposure
 from storage_nodes.cluster.redundancy import Redundancy, redundancy
 from storage_nodes.maintenance.layouts import AT_REST, HOLDS_DATA

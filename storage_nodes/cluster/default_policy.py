@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from core.config import config
+from objstore_core.base.config import config
 from storage_nodes.models import DefaultPolicy
 from storage_nodes.policy import policy
 

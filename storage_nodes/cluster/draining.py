@@ -7,21 +7,21 @@ from uuid import UUID
 
 from django.db import transaction
 
-from core import clock
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.errors import (
     InvalidRequest,
 )
-from core.wording import counted
-from jobs import control
-from jobs.catalogue import DEFAULT_POLICY, DRAIN
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from objstore_django import statements
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import DEFAULT_POLICY, DRAIN
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
 from storage_nodes.cluster import default_policy
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, Node
 from storage_nodes.policy import DEFAULT_GROUP, policy
-from tenants import audit
 
 # SQL over `segment`: those that keep a drive from being empty.
 ON_DRIVE = "state <> 'dead' AND drives @> ARRAY[%s::integer]"

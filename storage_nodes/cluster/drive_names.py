@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 from uuid import UUID
 
-from core.config import config
-from core.errors import InvalidArgument
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument
 from storage_nodes.models import Drive
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import DriveRefused, read_identity

@@ -4,15 +4,15 @@ import asyncio
 
 from django.db import transaction
 
-from core.config import config
-from core.errors import InvalidArgument, InvalidRequest, OperationAborted
-from core.wording import counted
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument, InvalidRequest, OperationAborted
+from objstore_core.base.wording import counted
+from objstore_core.tenants import audit
 from storage_nodes.cluster import draining, groups, redundancy
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node.keyfile import load
 from storage_nodes.policy import group_name
 from storage_nodes.stores.http import HttpNode, HttpShardStore
-from tenants import audit
 
 
 def set_weight(drive: Drive, weight: float, *, actor: str) -> None:

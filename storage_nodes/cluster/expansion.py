@@ -9,14 +9,15 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Count, Q
 
-from core.config import config
-from core.errors import (
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     ConfigurationError,
     InvalidArgument,
     InvalidRequest,
 )
-from jobs.catalogue import REBALANCE
-from jobs.enqueue import enqueue
+from objstore_core.jobs.catalogue import REBALANCE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
 from storage_nodes.models import Drive, Node
 from storage_nodes.node.host import this_host
@@ -24,7 +25,6 @@ from storage_nodes.node.identity import IDENTITY, DriveRefused, format_drive
 from storage_nodes.node.keyfile import load
 from storage_nodes.policy import DEFAULT_GROUP, group_name
 from storage_nodes.stores.http import HttpNode
-from tenants import audit
 
 
 def add_drive(

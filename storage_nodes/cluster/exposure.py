@@ -6,11 +6,11 @@ from typing import Any
 
 from django.db.models import Q
 
-from core.errors import (
+from objstore_core.base.errors import (
     InvalidArgument,
 )
-from jobs import journal_placement
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import journal_placement
 from storage_nodes.cluster.placement import machine_of
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.tolerance import losses_survived

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from typing import Protocol
 from uuid import UUID
 
-from core import clock
-from core.errors import DriveFull, NodeUnreachable
+from objstore_core.base import clock
+from objstore_core.base.errors import DriveFull, NodeUnreachable
 from storage_nodes.cluster.placement import Candidate
 from storage_nodes.stores.base import ShardStore
 

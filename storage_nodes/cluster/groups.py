@@ -2,8 +2,8 @@
 
 from uuid import UUID
 
-from core.errors import InvalidArgument
-from objstore_django import statements
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers import statements
 from storage_nodes.models import Drive, GroupReservation
 from storage_nodes.policy import DEFAULT_GROUP, group_name
 

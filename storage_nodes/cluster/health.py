@@ -22,10 +22,10 @@ from uuid import UUID
 import psycopg
 from psycopg.types.json import Jsonb
 
-from core.clock import monotonic
-from core.config import Config, config
-from core.db.pools import MISC, Lanes
-from core.errors import StoreError
+from objstore_core.base.clock import monotonic
+from objstore_core.base.config import Config, config
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.errors import StoreError
 from storage_nodes.node.keyfile import NodeKey, load
 from storage_nodes.stores.http import HttpNode
 

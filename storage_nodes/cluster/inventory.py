@@ -16,9 +16,9 @@ from uuid import UUID
 
 import psycopg
 
-from core.config import Config, Nodes
-from core.db.pools import MISC, Lanes
-from core.errors import DriveGone, StoreError
+from objstore_core.base.config import Config, Nodes
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.errors import DriveGone, StoreError
 from storage_nodes.cluster.placement import machine_of
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host

@@ -1,6 +1,6 @@
 """The hosts that run a store's database, and whether it would fail over.
 
-It needs neither Django nor the database. `objstore_site.ha.overview` supplies the values.
+It needs neither Django nor the database. `objstore_site.failover.overview` supplies the values.
 """
 
 from __future__ import annotations

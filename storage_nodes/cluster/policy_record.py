@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.policy_choice import best_for
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import DEFAULT_GROUP
-from tenants import audit
 
 _ACTION = "store.default_policy"
 _SUBJECT = "store"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.models import Drive, Node
 
 # States of drives whose shards are put back elsewhere.

@@ -18,9 +18,9 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Q
 
-from core import clock, names
-from core.config import config
-from core.errors import ConfigurationError
+from objstore_core.base import clock, names
+from objstore_core.base.config import config
+from objstore_core.base.errors import ConfigurationError
 from storage_nodes.formats.shard_name import JOURNAL, SHARDS
 from storage_nodes.models import Drive, Node, Zone
 from storage_nodes.node.disk import CWD, Disk, OwnedFd

@@ -8,10 +8,10 @@ from datetime import timedelta
 from django.db import transaction
 from django.db.models.functions import Now
 
-from core.errors import InvalidRequest
-from objstore_django import statements
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
 from storage_nodes.models import Drive, Node
-from tenants import audit
 
 # After this long, a node that was not restarted after all is used again.
 NOTICE = timedelta(minutes=5)

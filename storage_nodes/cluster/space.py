@@ -4,12 +4,12 @@ from typing import Any
 
 from django.db import transaction
 
-from jobs.catalogue import RECLAIM
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import RECLAIM
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
 from storage_nodes.maintenance.layouts import NEEDED
-from tenants import audit
 
 # Deleted bytes inside segments are measured in this many segments, and extrapolated beyond.
 SAMPLE = 100

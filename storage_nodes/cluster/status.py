@@ -11,11 +11,11 @@ from typing import Any
 
 from django.db import connection
 
-from core import clock
-from core.config import config
-from core.db.standbys import STANDBYS, Standbys
-from jobs import feed_status
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.db.standbys import STANDBYS, Standbys
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import feed_status
 from storage_nodes.cluster import default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view

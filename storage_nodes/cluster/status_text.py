@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from core.wording import counted
-from objstore_django.commands import table
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.commands import table
 
 _FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
 

@@ -4,9 +4,9 @@ import json
 from dataclasses import asdict
 from typing import Any
 
-from jobs import control
-from jobs.catalogue import SURVEY
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import SURVEY
 from storage_nodes.cluster import baseline, exposure, space
 from storage_nodes.cluster.redundancy import redundancy
 from storage_nodes.maintenance import checks

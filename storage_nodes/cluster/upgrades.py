@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from core.config import config
-from core.errors import OperationAborted, StoreError
+from objstore_core.base.config import config
+from objstore_core.base.errors import OperationAborted, StoreError
 from storage_nodes.models import Node
 from storage_nodes.node.keyfile import load
 from storage_nodes.stores.http import HttpNode

@@ -20,8 +20,8 @@ from typing import Protocol
 
 from pyeclib.ec_iface import ECDriver
 
-from core.config import config
-from core.errors import NotEnoughShards
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotEnoughShards
 from storage_nodes.erasure._isal import Buffer, IsaL, Unavailable
 
 # Written into shard files: what an old reader must know to decode.

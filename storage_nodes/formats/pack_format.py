@@ -14,7 +14,7 @@ from uuid import UUID
 
 from crc32c import crc32c
 
-from core.errors import BadFormat, ShardCorrupt
+from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.erasure.striping import BLOCK
 
 Buffer = bytes | bytearray | memoryview

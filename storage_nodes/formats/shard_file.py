@@ -16,7 +16,7 @@ from uuid import UUID
 from crc32c import crc32c
 from xxhash import xxh3_128
 
-from core.errors import BadFormat, ShardCorrupt
+from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.erasure.coding import CODE_ID
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.shard_name import ShardName

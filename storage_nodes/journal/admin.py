@@ -9,10 +9,10 @@ from django.db.models import QuerySet
 from django.db.models.expressions import RawSQL
 from django.http import HttpRequest
 
-from jobs.models import Change, FeedCursor
-from journal import feed, registry
-from objstore_django.admin_base import ReadOnlyAdmin, actor
-from objstore_django.admin_lists import KnownValues, LongList
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin, actor
+from objstore_core.django_helpers.admin_lists import KnownValues, LongList
+from objstore_core.jobs.models import Change, FeedCursor
+from storage_nodes.journal import feed, registry
 
 
 class KindFilter(KnownValues):

@@ -3,13 +3,13 @@
 from django.apps import AppConfig
 from django.db.backends.signals import connection_created
 
-from journal import attribution
+from storage_nodes.journal import attribution
 
 
 class JournalConfig(AppConfig):
     """The journal's SQL functions, and the change feed's command and admin pages."""
 
-    name = "journal"
+    name = "storage_nodes.journal"
 
     def ready(self) -> None:
         connection_created.connect(attribution.attach)

@@ -13,8 +13,8 @@ from typing import Any
 from django.db.backends.base.base import BaseDatabaseWrapper
 from psycopg.pq import TransactionStatus
 
-from core import request_context
-from core.db.conninfo import Connection
+from objstore_core.base import request_context
+from objstore_core.base.db.conninfo import Connection
 
 _SET = "SELECT set_config('objstore.context', %s, false)"
 

@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import Any, Literal
 from uuid import UUID
 
-from core.request_context import RequestContext
-from journal import registry
-from journal.format import Place
+from objstore_core.base.request_context import RequestContext
+from storage_nodes.journal import registry
+from storage_nodes.journal.format import Place
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,15 +17,15 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
-from core.config import config
-from core.errors import InvalidArgument, NoSuchEntity, ResyncRequired
-from core.wording import counted
-from jobs.models import FeedCursor
-from journal import changes, registry
-from journal.format import Place
-from objstore_django import statements, trail
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument, NoSuchEntity, ResyncRequired
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements, trail
+from objstore_core.jobs.models import FeedCursor
+from storage_nodes.journal import changes, registry
+from storage_nodes.journal.format import Place
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("journal.feed")
 
 MAX_BATCH = 10_000
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,199}")

@@ -15,18 +15,18 @@ from contextlib import suppress
 from typing import TypeVar
 from uuid import UUID
 
-from core import clock
-from core.errors import QuorumNotMet, ShardCorrupt, ShardMissing, StoreError
-from core.wording import counted
-from journal.format import Decoder
+from objstore_core.base import clock
+from objstore_core.base.errors import QuorumNotMet, ShardCorrupt, ShardMissing, StoreError
+from objstore_core.base.wording import counted
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.placement import Candidate, place_stably
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.format import Decoder
 from storage_nodes.policy import policy
 from storage_nodes.stores.base import Buffer, ShardFile, ShardStore
 from storage_nodes.write.fanout import Fanout, Step
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("journal.files")
 
 COPIES = policy("rep-4")
 # Copies that must be durable before the journal counts them, on a cluster that has as many drives.

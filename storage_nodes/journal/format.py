@@ -15,7 +15,7 @@ from uuid import UUID
 
 from crc32c import crc32c
 
-from core.errors import BadFormat, ShardCorrupt
+from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.formats.shard_name import Kind
 
 VERSION = 1

@@ -16,12 +16,12 @@ import psycopg
 from django.db import connection, transaction
 from psycopg import sql
 
-from core.config import config
-from core.db import conninfo
-from journal import feed, schema
-from journal.format import Place
-from journal.registry import BY_NAME, TABLES
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.db import conninfo
+from objstore_core.django_helpers import statements
+from storage_nodes.journal import feed, schema
+from storage_nodes.journal.format import Place
+from storage_nodes.journal.registry import BY_NAME, TABLES
 
 _FETCH = 2000
 # Fewer: one change may have megabytes of extents.

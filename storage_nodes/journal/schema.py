@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from psycopg import sql
 
-from core.db.conninfo import Connection
-from journal.registry import Table
+from objstore_core.base.db.conninfo import Connection
+from storage_nodes.journal.registry import Table
 
 _COLUMNS = """
 SELECT a.attname, CASE WHEN a.attgenerated = '' THEN pg_get_expr(d.adbin, d.adrelid) END,

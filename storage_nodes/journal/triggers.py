@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from psycopg import sql
 
-from core.db.conninfo import Connection
-from journal import schema
-from journal.registry import TABLES, Table
+from objstore_core.base.db.conninfo import Connection
+from storage_nodes.journal import schema
+from storage_nodes.journal.registry import TABLES, Table
 
 _JOURNAL = """
 CREATE OR REPLACE TRIGGER journal AFTER INSERT OR DELETE ON {table}

@@ -6,14 +6,14 @@ from typing import Any
 
 from django.db import transaction
 
-from core.config import config
-from jobs.catalogue import SCRUB
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import SCRUB
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
 from storage_nodes.maintenance.layouts import AT_REST, SegmentRow
 from storage_nodes.models import SegmentCheck
-from tenants import audit
 
 # SQL over `segment`. One that was never scrubbed counts from when it was written.
 LAST_CHECK = "coalesce((SELECT completed FROM segment_check WHERE segment_id = id), created)"

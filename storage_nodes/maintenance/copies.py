@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
-from core.errors import BadFormat, NotEnoughShards, ShardCorrupt, StoreError
+from objstore_core.base.errors import BadFormat, NotEnoughShards, ShardCorrupt, StoreError
 from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE, parse_header
 from storage_nodes.formats.shard_name import ShardName, first_copy

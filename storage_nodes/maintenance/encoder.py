@@ -12,8 +12,8 @@ import asyncio
 import random
 from collections.abc import Mapping, Sequence
 
-from core.errors import ShardCorrupt
-from core.failpoints import declare
+from objstore_core.base.errors import ShardCorrupt
+from objstore_core.base.failpoints import declare
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import Coder, coder
 from storage_nodes.erasure.striping import BLOCK, Striping

@@ -10,8 +10,8 @@ can be restored by its node.
 import asyncio
 from collections.abc import Mapping, Sequence
 
-from core.errors import StoreError
-from core.failpoints import declare
+from objstore_core.base.errors import StoreError
+from objstore_core.base.failpoints import declare
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.orphans import File

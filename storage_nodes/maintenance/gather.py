@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from core.errors import ShardCorrupt
+from objstore_core.base.errors import ShardCorrupt
 from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, aligned, record_length
 from storage_nodes.maintenance.copies import Copies, Record, verifies
 

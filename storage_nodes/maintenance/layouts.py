@@ -12,9 +12,9 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from core.config import config
-from core.observability import metrics
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
 from storage_nodes.policy import StoragePolicy, policy
 
 # Longer than any attempt lives: the broker's workers end a task after 7,000 s at most.

@@ -15,7 +15,13 @@ from contextlib import AsyncExitStack
 
 from xxhash import xxh3_128
 
-from core.errors import BadFormat, NotEnoughShards, ShardCorrupt, ShardMissing, StoreError
+from objstore_core.base.errors import (
+    BadFormat,
+    NotEnoughShards,
+    ShardCorrupt,
+    ShardMissing,
+    StoreError,
+)
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
 from storage_nodes.erasure.striping import BLOCK

@@ -13,7 +13,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from uuid import UUID
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.maintenance.layouts import SegmentRow
 
 

@@ -15,8 +15,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
-from core.errors import StoreError
-from objstore_django import statements
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.stores.base import ShardStore

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import uvloop
 
-from core.config import Config, config
-from core.errors import ConfigurationError
-from core.io import descriptors, malloc
-from core.observability import logs
+from objstore_core.base.config import Config, config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import descriptors, malloc
+from objstore_core.base.observability import logs
 from storage_nodes.node.daemon import NodeOptions, run
 
 

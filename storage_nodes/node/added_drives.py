@@ -3,8 +3,8 @@
 import json
 from pathlib import Path
 
-from core.errors import ConfigurationError
-from core.io.files import replace_durably
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
 
 _FILE = "added-drives.json"
 _VERSION = 1

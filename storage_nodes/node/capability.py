@@ -6,7 +6,7 @@ Form and rules: docs/formats/node-protocol.md §2. The caller says what time it 
 import hmac
 from hashlib import sha256
 
-from core.errors import CapabilityRefused
+from objstore_core.base.errors import CapabilityRefused
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node.keyfile import latest
 

@@ -13,10 +13,10 @@ from contextlib import suppress
 import orjson
 from aiohttp import web
 
-from core import clock
-from core.errors import NodeUnreachable, StoreError
-from core.io.keepalive import probe_when_idle
-from core.io.malloc import page_aligned, unfilled
+from objstore_core.base import clock
+from objstore_core.base.errors import NodeUnreachable, StoreError
+from objstore_core.base.io.keepalive import probe_when_idle
+from objstore_core.base.io.malloc import page_aligned, unfilled
 from storage_nodes.formats.channel import (
     IDLE_S,
     MAX_BYTES,

@@ -17,9 +17,9 @@ from ssl import SSLContext
 
 from aiohttp import web
 
-from core.config import Config
-from core.errors import ConfigurationError
-from core.key_files import RELOAD_S, KeyFile, Kind
+from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.key_files import RELOAD_S, KeyFile, Kind
 from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits

@@ -10,7 +10,7 @@ import fcntl
 import os
 from collections.abc import Sequence
 
-from core.io import linux
+from objstore_core.base.io import linux
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 
@@ -89,7 +89,9 @@ class Disk:
         except OSError as error:
             if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS):
                 raise
-        except NotImplementedError:  # this Python cannot pass the flag on: see core.io.linux
+        except (
+            NotImplementedError
+        ):  # this Python cannot pass the flag on: see objstore_core.base.io.linux
             pass
         written = _written(fd, offset, buffers, 0)
         self.fdatasync(fd)

@@ -15,8 +15,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
-from core import clock, failpoints
-from core.errors import (
+from objstore_core.base import clock, failpoints
+from objstore_core.base.errors import (
     DriveFenced,
     DriveFull,
     DriveGone,

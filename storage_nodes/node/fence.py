@@ -11,7 +11,7 @@ import os
 import threading
 from pathlib import Path
 
-from core import clock
+from objstore_core.base import clock
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.page import FENCED, Page
 

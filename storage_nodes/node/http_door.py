@@ -20,15 +20,15 @@ from weakref import WeakSet
 import orjson
 from aiohttp import web
 
-from core import clock
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.errors import (
     CapabilityRefused,
     InvalidArgument,
     NodeUnreachable,
     ShardMissing,
     StoreError,
 )
-from core.version import FEATURES, VERSION
+from objstore_core.base.version import FEATURES, VERSION
 from storage_nodes.formats.channel import IDLE_S, KEPT_OPEN_S, PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected

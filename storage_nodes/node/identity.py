@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import UUID, uuid4
 
-from core import clock
+from objstore_core.base import clock
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 
 IDENTITY = "objstore.json"

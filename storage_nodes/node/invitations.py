@@ -5,10 +5,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from core import clock
-from core.errors import CapabilityRefused
-from core.io.files import create_durably
-from core.names import is_hex
+from objstore_core.base import clock
+from objstore_core.base.errors import CapabilityRefused
+from objstore_core.base.io.files import create_durably
+from objstore_core.base.names import is_hex
 
 LIFETIME_S = 1800
 FOLDER = "invitations"

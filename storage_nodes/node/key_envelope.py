@@ -14,7 +14,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from core.errors import CapabilityRefused
+from objstore_core.base.errors import CapabilityRefused
 
 _PUBLIC_BYTES = 32
 # Each derived key encrypts one message.

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
-from core import clock, key_files
-from core.errors import CapabilityRefused
-from core.key_files import Kind
+from objstore_core.base import clock, key_files
+from objstore_core.base.errors import CapabilityRefused
+from objstore_core.base.key_files import Kind
 from storage_nodes.node import capability
 from storage_nodes.node.keyfile import FileSecret, NodeKey
 

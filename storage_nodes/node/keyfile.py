@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from uuid import UUID, uuid4
 
-from core import key_files
-from core.io.files import create_durably
-from core.key_files import Generation, KeyFile, Kind, WatchedKeyFile
+from objstore_core.base import key_files
+from objstore_core.base.io.files import create_durably
+from objstore_core.base.key_files import Generation, KeyFile, Kind, WatchedKeyFile
 
 
 class FileSecret(bytes):

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from core.errors import (
+from objstore_core.base.errors import (
     CapabilityRefused,
     ConfigurationError,
     InvalidArgument,

@@ -9,7 +9,7 @@ import os
 import struct
 from typing import Final
 
-from core.io import linux
+from objstore_core.base.io import linux
 
 SERVING: Final = 0
 FENCED: Final = 1

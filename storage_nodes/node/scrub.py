@@ -5,7 +5,7 @@ import mmap
 import os
 from contextlib import suppress
 
-from core.errors import StoreError
+from objstore_core.base.errors import StoreError
 from storage_nodes.formats.shard_name import FileName, ShardName
 from storage_nodes.maintenance.verify import shard
 from storage_nodes.node.disk import OwnedFd

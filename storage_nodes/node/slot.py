@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from uuid import UUID
 
-from core.clock import monotonic
-from core.errors import DriveGone, InvalidArgument, StoreError
+from objstore_core.base.clock import monotonic
+from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
 from storage_nodes.node import added_drives
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from storage_nodes.node.keyfile import latest
 from storage_nodes.node.tls_socket import ServerContext
 

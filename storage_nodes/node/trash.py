@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from core import clock, failpoints
+from objstore_core.base import clock, failpoints
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders

@@ -11,9 +11,9 @@ from uuid import UUID
 
 import psycopg
 
-from core import clock
-from core.errors import StoreError
-from core.observability import metrics
+from objstore_core.base import clock
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger(__name__)
 

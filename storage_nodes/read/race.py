@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
 
-from core.errors import NotEnoughShards, StaleEpoch, StoreError
-from core.observability import metrics
+from objstore_core.base.errors import NotEnoughShards, StaleEpoch, StoreError
+from objstore_core.base.observability import metrics
 
 Key = TypeVar("Key")
 T = TypeVar("T")

@@ -13,8 +13,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from time import perf_counter
 
-from core.errors import ShardCorrupt, StaleEpoch, StoreError
-from core.observability import metrics
+from objstore_core.base.errors import ShardCorrupt, StaleEpoch, StoreError
+from objstore_core.base.observability import metrics
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, records_of
 from storage_nodes.formats.shard_file import HEADER_SIZE

@@ -12,8 +12,8 @@ from itertools import accumulate
 from time import perf_counter
 from weakref import WeakSet
 
-from core.errors import StoreError
-from core.io.malloc import unfilled
+from objstore_core.base.errors import StoreError
+from objstore_core.base.io.malloc import unfilled
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import RECORD_HEADER, records_of
 from storage_nodes.formats.shard_file import HEADER_SIZE

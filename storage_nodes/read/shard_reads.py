@@ -12,9 +12,9 @@ import asyncio
 from collections import OrderedDict
 from uuid import UUID
 
-from core import clock
-from core.errors import ShardCorrupt
-from core.io import descriptors
+from objstore_core.base import clock
+from objstore_core.base.errors import ShardCorrupt
+from objstore_core.base.io import descriptors
 from storage_nodes.cluster.fleet import Fleet
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.shard_file import (

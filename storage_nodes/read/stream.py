@@ -14,8 +14,8 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import Executor
 from uuid import UUID
 
-from core.errors import NotEnoughShards, StoreError
-from core.io.malloc import unfilled
+from objstore_core.base.errors import NotEnoughShards, StoreError
+from objstore_core.base.io.malloc import unfilled
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.located import Located

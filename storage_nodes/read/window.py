@@ -14,14 +14,14 @@ from time import perf_counter
 from typing import Protocol
 from uuid import UUID
 
-from core.errors import (
+from objstore_core.base.errors import (
     NotEnoughShards,
     ShardCorrupt,
     ShardMissing,
     StaleEpoch,
     StoreError,
 )
-from core.observability import metrics
+from objstore_core.base.observability import metrics
 from storage_nodes.erasure.coding import coder
 from storage_nodes.erasure.striping import Striping
 from storage_nodes.formats.shard_file import HEADER_SIZE

@@ -37,7 +37,7 @@ $$;
 -- owe_repairs: owe a repair for those of the next `how_many` segments, by id behind `after`, that name a
 -- drive which is gone or removed; those that can lose least come first in the queue. The last id looked
 -- at, NULL at the end. The caller may start over at any time: owing twice joins the job there is, and one
--- that waits for a drive, as urgent as now, is left to wait (jobs/queries.py, RELEASE).
+-- that waits for a drive, as urgent as now, is left to wait (objstore_core/jobs/queries.py, RELEASE).
 CREATE OR REPLACE FUNCTION owe_repairs(after uuid, how_many integer) RETURNS uuid
 LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE

@@ -13,7 +13,7 @@ import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
-from core.errors import NodeUnreachable
+from objstore_core.base.errors import NodeUnreachable
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from itertools import islice
 
 import orjson
 
-from core.errors import NodeUnreachable
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.formats.channel import RESPONSE
 from storage_nodes.node.tls_socket import TlsSocket
 from storage_nodes.stores.base import Buffer

@@ -7,9 +7,9 @@ import socket
 from contextlib import ExitStack, suppress
 from uuid import UUID
 
-from core import clock
-from core.errors import NodeUnreachable
-from core.io.keepalive import probe_when_idle
+from objstore_core.base import clock
+from objstore_core.base.errors import NodeUnreachable
+from objstore_core.base.io.keepalive import probe_when_idle
 from storage_nodes.formats.channel import PROTOCOL, VERSION_2
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node import capability, tls

@@ -16,10 +16,10 @@ from uuid import UUID
 import aiohttp
 import orjson
 
-from core import clock
-from core.errors import DriveGone, NodeUnreachable, ShardMissing
-from core.io.keepalive import probe_when_idle
-from core.io.malloc import unfilled
+from objstore_core.base import clock
+from objstore_core.base.errors import DriveGone, NodeUnreachable, ShardMissing
+from objstore_core.base.io.keepalive import probe_when_idle
+from objstore_core.base.io.malloc import unfilled
 from storage_nodes.formats.channel import READ, READ_TRASHED, REQUEST, STAT, WRITE, WRITE_SYNC
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability, tls

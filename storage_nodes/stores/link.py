@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from core.errors import BadFormat, CapabilityRefused, NodeUnreachable, StoreError
+from objstore_core.base.errors import BadFormat, CapabilityRefused, NodeUnreachable, StoreError
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node import capability, keyfile, packets
 from storage_nodes.node.page import PageView

@@ -8,7 +8,7 @@ import asyncio
 from pathlib import Path
 from uuid import UUID
 
-from core.errors import NodeUnreachable
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.stores.link import Link
 
 # Connections for requests that wait for the disk; quick ones have one of their own.

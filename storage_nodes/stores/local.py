@@ -16,8 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from uuid import UUID
 
-from core.errors import NodeUnreachable
-from core.io.threads import Hands, Patience
+from objstore_core.base.errors import NodeUnreachable
+from objstore_core.base.io.threads import Hands, Patience
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space

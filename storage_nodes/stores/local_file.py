@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import Protocol
 from uuid import UUID
 
-from core import clock
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.errors import (
     DriveFenced,
     DriveFull,
     DriveGone,
@@ -21,7 +21,7 @@ from core.errors import (
     ShardMissing,
     StoreError,
 )
-from core.io.threads import Hands
+from objstore_core.base.io.threads import Hands
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node.disk import (
     OUT_OF_SPACE,

@@ -6,10 +6,10 @@ Here: reading. Not here: receiving the descriptor (`local`), verifying what was 
 import os
 from uuid import UUID
 
-from core.errors import DriveGone, NodeUnreachable, ShardCorrupt, ShardMissing
-from core.io import linux
-from core.io.malloc import unfilled
-from core.io.threads import Hands
+from objstore_core.base.errors import DriveGone, NodeUnreachable, ShardCorrupt, ShardMissing
+from objstore_core.base.io import linux
+from objstore_core.base.io.malloc import unfilled
+from objstore_core.base.io.threads import Hands
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.page import PageView

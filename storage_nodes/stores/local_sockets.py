@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from uuid import UUID
 
-from core import clock
-from core.errors import DriveGone, StoreError
+from objstore_core.base import clock
+from objstore_core.base.errors import DriveGone, StoreError
 from storage_nodes.stores.link import Link
 
 _TIMEOUT_S = 2.0

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Sequence
 from datetime import datetime, timedelta
 from uuid import UUID, uuid4
 
-from core import clock
-from core.errors import DriveFenced, DriveFull, DriveGone, ShardExists, ShardMissing
+from objstore_core.base import clock
+from objstore_core.base.errors import DriveFenced, DriveFull, DriveGone, ShardExists, ShardMissing
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 

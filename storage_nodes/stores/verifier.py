@@ -4,8 +4,8 @@ from uuid import UUID
 
 import orjson
 
-from core import clock
-from core.errors import NodeUnreachable
+from objstore_core.base import clock
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.verify.shard import Expected, Verdict
 from storage_nodes.stores.http import HttpNode, HttpShardStore

@@ -21,8 +21,8 @@ from uuid import UUID
 
 import psycopg
 
-from core.errors import StoreError
-from core.observability import metrics
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import metrics
 from storage_nodes.located import Stored
 from storage_nodes.policy import Ack
 from storage_nodes.stores.base import Buffer

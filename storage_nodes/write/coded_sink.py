@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from concurrent.futures import Executor
 from uuid import UUID
 
-from core.errors import SegmentClosed
-from core.failpoints import declare
-from core.io.malloc import page_aligned
+from objstore_core.base.errors import SegmentClosed
+from objstore_core.base.failpoints import declare
+from objstore_core.base.io.malloc import page_aligned
 from storage_nodes.erasure.coding import coder
 from storage_nodes.erasure.striping import tail_cell
 from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums

@@ -10,7 +10,7 @@ them; with fewer it raises QuorumNotMet. A dropped file gets nothing more and is
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
-from core.errors import QuorumNotMet, StoreError
+from objstore_core.base.errors import QuorumNotMet, StoreError
 from storage_nodes.stores.base import ShardFile
 
 # Without a quorum after so long there will be none: a drive that neither works nor fails is broken.

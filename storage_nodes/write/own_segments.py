@@ -17,14 +17,14 @@ from uuid import UUID
 
 import psycopg
 
-from core import clock
-from core.config import Coding
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import Coding
+from objstore_core.base.errors import (
     NotEnoughDrives,
     QuorumNotMet,
     StoreError,
 )
-from core.names import new_id
+from objstore_core.base.names import new_id
 from storage_nodes.cluster.fleet import Avoided, Fleet
 from storage_nodes.cluster.placement import in_group, place, replace
 from storage_nodes.erasure.striping import Striping

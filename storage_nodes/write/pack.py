@@ -16,11 +16,11 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 from uuid import UUID
 
-from core import clock
-from core.errors import QuorumNotMet, SegmentClosed
-from core.failpoints import declare
-from core.io.malloc import page_aligned
-from core.observability import metrics
+from objstore_core.base import clock
+from objstore_core.base.errors import QuorumNotMet, SegmentClosed
+from objstore_core.base.failpoints import declare
+from objstore_core.base.io.malloc import page_aligned
+from objstore_core.base.observability import metrics
 from storage_nodes.formats.pack_format import (
     ALIGNMENT,
     GROUP_ALIGNMENT,

@@ -12,8 +12,8 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from core.errors import StoreError
-from core.failpoints import declare
+from objstore_core.base.errors import StoreError
+from objstore_core.base.failpoints import declare
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.located import Stored
 from storage_nodes.stores.base import Buffer, ShardFile

@@ -17,17 +17,17 @@ from uuid import UUID
 
 import psycopg
 
-from core import clock
-from core.config import Packing
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import Packing
+from objstore_core.base.errors import (
     NotEnoughDrives,
     QuorumNotMet,
     SegmentClosed,
     StoreError,
 )
-from core.failpoints import declare
-from core.names import new_id
-from core.observability import metrics
+from objstore_core.base.failpoints import declare
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
 from storage_nodes.cluster.fleet import Avoided, Fleet
 from storage_nodes.cluster.placement import Candidate, Spread, in_group, place
 from storage_nodes.formats.shard_file import ShardHeader

@@ -9,7 +9,7 @@ durable, in the order of the bytes. A body that is abandoned leaves nothing that
 
 import asyncio
 
-from core.io.malloc import unfilled
+from objstore_core.base.io.malloc import unfilled
 from storage_nodes.located import Stored
 from storage_nodes.policy import Ack
 from storage_nodes.stores.base import Buffer

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from concurrent.futures import Executor
 from uuid import UUID
 
-from core.errors import SegmentClosed
+from objstore_core.base.errors import SegmentClosed
 from storage_nodes.formats.pack_format import (
     GROUP_ALIGNMENT,
     RECORD_HEADER,

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from core.config import settings
+from objstore_core.base.config import settings
 from objstore_site.command_line import tree
 from tests.support.repository import REPOSITORY
 

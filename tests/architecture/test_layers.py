@@ -20,7 +20,7 @@ def test_the_node_daemon_runs_without_any_framework():
 def test_the_import_contract_watches_every_package():
     written = configparser.ConfigParser()
     written.read(REPOSITORY / ".importlinter")
-    layers = written["importlinter:contract:floors"]["layers"].replace("|", " ")
+    layers = written["importlinter:contract:layers"]["layers"].replace("|", " ")
 
     assert set(written["importlinter"]["root_packages"].split()) == set(PACKAGES)
     assert set(layers.split()) == set(PACKAGES)

@@ -7,8 +7,8 @@ import re
 
 import yaml
 
-from core.observability import metrics
-from core.observability.metrics import GAUGE, HISTOGRAM, STATE, Metric
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.metrics import GAUGE, HISTOGRAM, STATE, Metric
 from tests.support.repository import REPOSITORY, modules
 
 MONITORING = REPOSITORY / "docs" / "monitoring.md"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ast
 
-from objstore_imports import isolation
+from objstore_core.base import isolation
 from tests.support.repository import PACKAGES, REPOSITORY, modules
 
 ALL = [str(path.relative_to(REPOSITORY)) for path in modules()]
@@ -24,8 +24,10 @@ def test_package_files_hold_a_docstring_only() -> None:
     packages = [name for name in ALL if name.endswith("__init__.py")]
     with_code = [name for name in packages if len(_tree(name).body) != 1]
 
-    # These have entry points, and pin our packages before anything else is imported.
-    assert with_code == ["objstore_site/__init__.py", "storage_nodes/__init__.py"]
+    # One installs the old import paths. The others have entry points, and pin our packages.
+    assert with_code == [
+        f"{name}/__init__.py" for name in ("objstore_core", "objstore_site", "storage_nodes")
+    ]
 
 
 def test_every_top_level_package_is_pinned() -> None:

@@ -6,8 +6,8 @@ import pytest
 from django.core.management import CommandError
 
 from buckets import control
-from jobs.models import Change
-from tenants import accounts
+from objstore_core.jobs.models import Change
+from objstore_core.tenants import accounts
 from tests.support.commands import run, run_json
 
 pytestmark = pytest.mark.django_db

@@ -10,8 +10,8 @@ from django.db import IntegrityError, connection, transaction
 
 from buckets import control
 from buckets.models import Bucket, BucketDocument
-from core.config import override
-from core.errors import (
+from objstore_core.base.config import override
+from objstore_core.base.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     IllegalVersioningConfigurationException,
@@ -20,9 +20,9 @@ from core.errors import (
     NoSuchBucket,
     TooManyBuckets,
 )
-from core.names import new_id
-from jobs.models import Change
-from tenants import accounts
+from objstore_core.base.names import new_id
+from objstore_core.jobs.models import Change
+from objstore_core.tenants import accounts
 
 REGION = "us-east-1"
 

@@ -3,8 +3,8 @@
 import random
 import time
 
-from tests.s3.accounts import patient_client
 from tests.support import campaign, faults
+from tests.support.accounts import patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 SETTINGS = {**SMALL, **campaign.crash_settings(), "OBJSTORE_LIFECYCLE_DAY_S": "3"}

@@ -9,8 +9,8 @@ from contextlib import suppress
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.s3.accounts import client_for, patient_client
 from tests.support import faults
+from tests.support.accounts import client_for, patient_client
 from tests.support.local_store import SMALL
 from tests.support.regions import contents, converge, create_versioned, history, two_regions
 

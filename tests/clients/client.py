@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 # Far above what any command needs: a hanging client fails with its output, not with the whole run.
 COMMAND_WITHIN_S = 240.0

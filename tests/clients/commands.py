@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from tests.clients.client import COMMAND_WITHIN_S, environment, run
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 BIN = Path(sys.executable).parent
 

@@ -11,7 +11,7 @@ from botocore.client import BaseClient
 
 from tests.clients.client import Client
 from tests.clients.registry import MAKERS
-from tests.s3.accounts import Account, create_account
+from tests.support.accounts import Account, create_account
 from tests.support.local_store import LocalStore, running_store
 
 # What `make run` has, but for the room a test machine may not have.

@@ -25,7 +25,7 @@ from s3transfer.crt import (
 )
 from storages.backends.s3 import S3Storage
 
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 PART_BYTES = 5 * 1024 * 1024
 WITHIN_S = 60

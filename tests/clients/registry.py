@@ -22,7 +22,7 @@ from tests.clients.libraries import (
     Obstore,
     SmartOpen,
 )
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 Maker = Callable[[Account, str, Path], Client]
 

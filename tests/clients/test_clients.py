@@ -18,7 +18,7 @@ from tests.clients.documents import Document
 from tests.clients.libraries import storage_options
 from tests.clients.registry import MATRIX
 from tests.clients.trees import digests, make_tree
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 pytestmark = pytest.mark.cluster
 

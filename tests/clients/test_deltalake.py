@@ -13,7 +13,7 @@ from botocore.client import BaseClient
 from tests.clients.client import environment, run
 from tests.clients.conftest import BUCKET
 from tests.clients.installed import PROGRAMS
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 pytestmark = pytest.mark.cluster
 

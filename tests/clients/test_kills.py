@@ -16,7 +16,7 @@ from benchmarks import processes
 from tests.clients.commands import AwsCli
 from tests.clients.conftest import BUCKET
 from tests.clients.trees import digests, make_tree
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 from tests.support.local_store import LocalStore
 
 pytestmark = [pytest.mark.clients, pytest.mark.cluster, pytest.mark.timeout(3600)]

@@ -11,7 +11,7 @@ from botocore.client import BaseClient
 
 from tests.clients import installed
 from tests.clients.client import environment, run
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 pytestmark = [pytest.mark.clients, pytest.mark.cluster]
 

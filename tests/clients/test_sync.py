@@ -15,7 +15,7 @@ from tests.clients import installed
 from tests.clients.commands import AwsCli, Rclone, S5cmd
 from tests.clients.conftest import BUCKET
 from tests.clients.trees import digest, digests, make_file, make_tree
-from tests.s3.accounts import Account
+from tests.support.accounts import Account
 
 FULL = os.environ.get("CLIENTS") == "full"
 FILES = 5_000 if FULL else 400

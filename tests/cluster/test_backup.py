@@ -9,7 +9,7 @@ import shutil
 import psycopg
 import pytest
 
-from tests.s3.accounts import client_for, patient_client
+from tests.support.accounts import client_for, patient_client
 from tests.support.key_rotation import load
 from tests.support.local_store import SMALL, running_store, wait_for
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.s3.accounts import client_for, patient_client
+from tests.support.accounts import client_for, patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 # Packs stay open as long as they do by default, so only a join can end the first host's.

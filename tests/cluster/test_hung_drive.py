@@ -19,11 +19,11 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from core import config as configuration
-from core.io import bridge
-from journal import files as journal_files
-from objstore_django import statements
+from objstore_core.base import config as configuration
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal import files as journal_files
 from tests.support import power
 from tests.support.journals import begin, change, copy_changes
 from tests.support.nodes import RunningNode, make_known, opened

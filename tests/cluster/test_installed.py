@@ -11,7 +11,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.repository import PACKAGES, REPOSITORY
 

@@ -9,10 +9,10 @@ import subprocess
 
 import pytest
 
-from core.errors import CapabilityRefused, ConfigurationError
-from journal.rebuild.remote import RemoteHost
+from objstore_core.base.errors import CapabilityRefused, ConfigurationError
+from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.node import invitations, keyfile
-from tests.s3.accounts import client_for, patient_client
+from tests.support.accounts import client_for, patient_client
 from tests.support.local_store import SMALL, LocalStore, running_store
 
 SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}

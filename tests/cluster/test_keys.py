@@ -12,9 +12,9 @@ import boto3
 import pytest
 import requests
 
-from core import clock
+from objstore_core.base import clock
 from storage_nodes.node import capability, keyfile, tls
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.key_rotation import BODY, load
 from tests.support.local_store import SMALL, LocalStore, wait_for
 

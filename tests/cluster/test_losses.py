@@ -20,9 +20,9 @@ import psycopg
 import pytest
 
 from benchmarks.client import Signer, once
-from core.config import Config
-from core.db.pools import Lanes
-from core.errors import DriveGone
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import DriveGone
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.cluster.placement import Candidate
 from storage_nodes.erasure.coded_layout import CodedLayout

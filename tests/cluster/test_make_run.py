@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import processes
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import LocalStore, wait_for
 from tests.support.repository import REPOSITORY
 

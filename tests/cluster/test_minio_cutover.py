@@ -13,7 +13,7 @@ import pytest
 import requests
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.mc import Mc
 from tests.support.minio import ROOT, ROOT_VARIABLES, Minio

@@ -12,7 +12,7 @@ import psycopg
 import pytest
 
 from benchmarks import processes
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import SMALL, running_store, wait_for
 from tests.support.webhook import webhook
 

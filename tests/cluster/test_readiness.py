@@ -8,8 +8,8 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.s3.accounts import client_for, patient_client
 from tests.support import faults
+from tests.support.accounts import client_for, patient_client
 from tests.support.local_store import SMALL, free_ports, running_store, wait_for
 from tests.support.repository import REPOSITORY
 

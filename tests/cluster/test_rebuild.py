@@ -12,8 +12,8 @@ from typing import Any
 import psycopg
 import pytest
 
-from tests.s3.accounts import patient_client
 from tests.support import campaign
+from tests.support.accounts import patient_client
 from tests.support.campaign import Campaign
 from tests.support.local_store import LocalStore, running_store, wait_for
 from tests.support.tables import rows

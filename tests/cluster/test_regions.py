@@ -9,7 +9,7 @@ import pytest
 from boto3.s3.transfer import TransferConfig
 
 from benchmarks.peers import PEERS
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.local_store import wait_for
 from tests.support.regions import contents, converge, create_versioned, history, two_regions
 

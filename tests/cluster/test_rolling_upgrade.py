@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 from tests.support.repository import REPOSITORY

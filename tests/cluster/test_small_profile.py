@@ -4,7 +4,7 @@ import pytest
 
 from benchmarks.footprint import peak_under_load_mib
 from benchmarks.own_store import own_store
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
 from objstore_site.processes.usable import refuse_unusable_settings

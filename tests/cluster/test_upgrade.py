@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from botocore import UNSIGNED
 
-from tests.s3.accounts import client_for, patient_client
+from tests.support.accounts import client_for, patient_client
 from tests.support.golden import JOURNALED, rebuild, refused, restore_database, unpacked
 from tests.support.local_store import SMALL, wait_for
 

@@ -10,7 +10,7 @@ import boto3
 import pytest
 from botocore import UNSIGNED
 
-from tests.s3.accounts import client_for, patient_client
+from tests.support.accounts import client_for, patient_client
 from tests.support.golden import rebuild, refused, restore_database, unpacked
 from tests.support.local_store import SMALL, wait_for
 from tests.support.webhook import webhook

@@ -13,9 +13,9 @@ from pathlib import Path
 import requests
 import yaml
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.local import programs
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import free_ports, running_store, wait_for
 from tests.support.regions import create_versioned
 from tests.support.repository import REPOSITORY

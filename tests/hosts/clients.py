@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from botocore.exceptions import ClientError
 
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.conditional_register import ABSENT, Operation, violation
 
 BUCKET = "campaign"

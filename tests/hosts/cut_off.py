@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.hosts.topology import cut
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 
 LARGE = os.urandom(9 << 20)
 # Each host holds four shards of `fragile`, which tolerates the loss of two.

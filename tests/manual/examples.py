@@ -32,7 +32,7 @@ HOW_TOS = sorted(
 )
 # The pages that need more than the shared store, and the tests that run them.
 OWN_TEST = {
-    "cdn.md": "tests/cdn/test_edges.py",
+    "cdn.md": "tests/objstore_features/cdn/test_edges.py",
     "events.md": "tests/manual/test_shared_store.py",
     "getting-started.md": "tests/manual/test_shared_store.py",
     "how-to/backups.md": "tests/manual/test_own_store.py",
@@ -46,7 +46,7 @@ OWN_TEST = {
     "how-to/recovery.md": "tests/manual/test_own_store.py",
     "how-to/small-host.md": "tests/manual/test_own_store.py",
     "how-to/tls.md": "tests/manual/test_own_store.py",
-    "intelligent-tiering.md": "tests/rest/test_access_tiering.py",
+    "intelligent-tiering.md": "tests/objects/tiers/test_access_tiering.py",
     "minio-server.md": "tests/manual/test_own_store.py",
     "namespace.md": "tests/manual/test_several_stores.py",
 }

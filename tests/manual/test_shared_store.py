@@ -9,8 +9,8 @@ import pytest
 
 from tests.manual.examples import HOW_TOS, OWN_TEST, Example, examples
 from tests.manual.terminal import open_terminal
-from tests.s3.accounts import client_for
 from tests.support import minio
+from tests.support.accounts import client_for
 from tests.support.local_store import free_ports, wait_for
 from tests.support.mc import Mc
 from tests.support.webhook import webhook

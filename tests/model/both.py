@@ -15,10 +15,10 @@ from urllib.parse import quote
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine
 
-from core.hashing.checksums import digest, encode
+from objstore_core.base.hashing.checksums import digest, encode
 from tests.model.client import Client
 from tests.model.reference import PART_MIN, Bucket, Refused, Upload, Version, md5
-from tests.s3.raw import Answer
+from tests.support.raw import Answer
 
 KEYS = ("a", "a/", "a/b", "a//", "b c+d", "é/ü%41")
 keys = st.sampled_from(KEYS)

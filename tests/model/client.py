@@ -13,7 +13,7 @@ from xml.etree.ElementTree import Element
 
 from hypothesis import reject
 
-from tests.s3.raw import Answer
+from tests.support.raw import Answer
 
 MAX_PAGES = 1000
 OVERLOADED = 503

@@ -18,9 +18,9 @@ from hypothesis.stateful import rule
 from tests.model.client import BACK_WITHIN_S
 from tests.model.unsure import Unsure
 from tests.model.walk import Walk
-from tests.s3.raw import Raw
 from tests.support import campaign, faults, points
 from tests.support.local_store import LocalStore, wait_for
+from tests.support.raw import Raw
 
 ROLES = (
     "gateway", "gateway", "gateway", "gateway", "node", "worker", "postgres", "postgres",

@@ -15,8 +15,8 @@ from tests.model.both import keys, sizes
 from tests.model.listings import Listings
 from tests.model.objects import Objects
 from tests.model.uploads import Uploads
-from tests.s3.raw import Raw
 from tests.support.local_store import LocalStore
+from tests.support.raw import Raw
 
 
 class Model(Objects, Uploads, Listings):

@@ -5,14 +5,14 @@ from unittest.mock import patch
 
 from django.db import connections
 
-from core import config as configuration
-from core.io import bridge
-from journal.rebuild.rebuilding import rebuild
 from objects import blocking
-from tests.rest.site import Site
+from objstore_core.base import config as configuration
+from objstore_core.base.io import bridge
+from storage_nodes.journal.rebuild.rebuilding import rebuild
 from tests.support import session
 from tests.support.drives import MemoryStorage
 from tests.support.front import serving, to_site
+from tests.support.in_process.site import Site
 from tests.support.journals import begin, copy_changes
 from tests.support.namespace import store_in_memory
 from tests.support.rebuilding import register, spill

@@ -8,11 +8,11 @@ import random
 from dataclasses import dataclass, field
 
 from buckets import control
-from replication import links
-from replication.backlog import FAILED_AFTER
-from replication.models import Link, Transfer
-from tests.rest.replicating import apply_lifecycle, link, run, versions
+from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.transfers import links
+from objstore_features.replication.transfers.backlog import FAILED_AFTER
 from tests.support.front import error
+from tests.support.in_process.replicating import apply_lifecycle, link, run, versions
 
 KEYS = ("a/1", "a/2", "b")
 EVERYTHING = {

@@ -10,7 +10,7 @@ import random
 from collections.abc import Callable, Mapping
 
 from tests.model.client import READS
-from tests.s3.raw import Answer, Raw
+from tests.support.raw import Answer, Raw
 
 LOSES = 0.3
 EVERY = 3

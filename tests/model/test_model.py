@@ -16,8 +16,8 @@ from tests.model.machine import Model, run
 from tests.model.tampering import WRONGS, Deaf
 from tests.model.unsure import Unsure
 from tests.model.walk import Walk
-from tests.s3.raw import Answer, Raw
 from tests.support.local_store import SMALL, LocalStore, running_store
+from tests.support.raw import Answer, Raw
 
 # Bodies are answered from memory, too: what the model says must be true of these.
 MUCH = {"OBJSTORE_LIMITS_BUCKETS": "1000000", "OBJSTORE_CACHES_BODIES": "1MiB"}

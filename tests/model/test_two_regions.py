@@ -2,10 +2,10 @@
 
 import pytest
 
-from tenants import credentials
+from objstore_core.tenants import credentials
 from tests.model.regions import two_regions
 from tests.model.replicas import Walk
-from tests.rest.replicating import add_remote
+from tests.support.in_process.replicating import add_remote
 
 
 @pytest.fixture

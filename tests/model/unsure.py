@@ -21,7 +21,7 @@ from tests.model.client import BACK_WITHIN_S, BUSY, PatientClient, Unanswered, t
 from tests.model.machine import Model
 from tests.model.reference import Refused
 from tests.model.seen import compare, look
-from tests.s3.raw import Answer
+from tests.support.raw import Answer
 
 Effect = Callable[[], Any]
 

@@ -8,12 +8,12 @@ from django.db import connection
 from django.test import RequestFactory
 
 from buckets.models import Bucket
-from core.clock import now
-from core.names import new_id
 from objects.admin import VersionAdmin
 from objects.models import Version
-from objstore_django.admin_lists import EstimatingPaginator
-from tenants.models import Tenant
+from objstore_core.base.clock import now
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers.admin_lists import EstimatingPaginator
+from objstore_core.tenants.models import Tenant
 
 pytestmark = pytest.mark.django_db
 

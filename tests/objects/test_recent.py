@@ -7,12 +7,12 @@ from uuid import UUID
 
 import pytest
 
-from core.io.streams import SMALL
-from core.names import new_id
-from core.observability import metrics
-from core.ranges import ByteRange
 from objects import recent
 from objects.recent import Recent
+from objstore_core.base.io.streams import SMALL
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.base.ranges import ByteRange
 from tests.support.namespace import Namespace
 
 BODY = bytes(range(100))

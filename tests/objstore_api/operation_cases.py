@@ -314,7 +314,7 @@ BUCKETS = [
 ]  # fmt: skip
 
 # The REST routes of settings that have no keys: the action that reads one, and a body to set it.
-# tests/s3/test_isolation_matrix.py has the actions of all of them on the S3 API.
+# tests/objstore_api/s3/live/test_isolation_matrix.py has the actions of all of them on the S3 API.
 STATEMENT = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObjectTorrent"}
 STATEMENT["Resource"] = "arn:aws:s3:::{bucket}/*"
 BLOCKS = (

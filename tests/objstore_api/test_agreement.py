@@ -3,7 +3,7 @@
 import random
 from collections import Counter
 
-from tests.rest import graphql
+from tests.support.in_process import graphql
 from tests.support.select import select_bodies
 
 CONDITIONS = [

@@ -7,10 +7,10 @@ import pytest
 
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import VALUES
-from s3.operations import TABLE
-from tests.rest.aws import allow
-from tests.rest.boto import post_form
-from tests.rest.operation_cases import CASES, NEW, REDIRECT, UNTIL
+from objstore_api.s3.operations import TABLE
+from tests.objstore_api.operation_cases import CASES, NEW, REDIRECT, UNTIL
+from tests.support.in_process.aws import allow
+from tests.support.in_process.boto import post_form
 
 TAG_KEYS = ("aws:requesttag/team", "s3:requestobjecttag/team", "s3:existingobjecttag/team")
 ALL_KEYS = {*VALUES, *TAG_KEYS}
@@ -106,7 +106,7 @@ def test_every_operation_with_keys_or_several_actions_has_a_case():
     needing = {name for name, row in OPERATIONS.items() if row.keys or len(row.needs) > 1}
     # The replication protocol has tests of its own, in test_replication_access.py.
     elsewhere = {"ReplicateObject", "ListReplicas"}
-    # So have MinIO's extensions, in tests/minio.
+    # So have MinIO's extensions, in tests/objstore_api/s3/minio.
     elsewhere |= {"ListenBucketNotification", "ListenNotification", "ForceDeleteBucket"}
     assert needing - {case.operation for case in CASES} == elsewhere
 

@@ -6,19 +6,19 @@ from datetime import timedelta
 import pytest
 from botocore.exceptions import ClientError
 
-from core import clock
-from core.errors import AccessDenied
-from core.io import bridge
-from core.io.streams import Whole
-from core.names import random_hex
 from objects import blocking
 from objects.access.requester import Requester
 from objects.services.versions import write
 from objects.values.client import ClientInfo
 from objects.values.draft import Draft
-from tenants import credentials
-from tests.rest.aws import allow, document
-from tests.rest.boto import boto_client, read, refused, upload_parts
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied
+from objstore_core.base.io import bridge
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.names import random_hex
+from objstore_core.tenants import credentials
+from tests.support.in_process.aws import allow, document
+from tests.support.in_process.boto import boto_client, read, refused, upload_parts
 from tests.support.raw_asgi import plain, presigned
 
 KEY_ID = "s3:x-amz-server-side-encryption-aws-kms-key-id"

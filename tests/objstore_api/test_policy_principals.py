@@ -8,10 +8,10 @@ from django.db import connection, transaction
 
 from buckets import control
 from buckets.configuration.access import BucketPolicy
-from tenants import accounts
-from tenants.policy.parser import MAX_POLICY_BYTES
-from tests.rest.aws import Aws, allow, document, error_of, trust
-from tests.rest.site import Api
+from objstore_core.tenants import accounts
+from objstore_core.tenants.policy.parser import MAX_POLICY_BYTES
+from tests.support.in_process.aws import Aws, allow, document, error_of, trust
+from tests.support.in_process.site import Api
 from tests.support.nodes import wait_until
 
 

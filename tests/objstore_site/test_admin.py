@@ -9,7 +9,7 @@ from django.db.models import Model
 from django.test import Client
 from django.urls import reverse
 
-from tenants import accounts
+from objstore_core.tenants import accounts
 from tests.support.console import save
 from tests.support.repository import PACKAGES
 

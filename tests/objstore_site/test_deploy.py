@@ -8,7 +8,7 @@ import re
 import pytest
 import yaml
 
-from core.config import settings
+from objstore_core.base.config import settings
 from objstore_site.local import plan, programs
 from objstore_site.serve import ROLES
 from tests.support.repository import REPOSITORY

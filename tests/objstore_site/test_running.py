@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
-from core import config as configuration
+from objstore_core.base import config as configuration
 from objstore_site.addresses import django_database
 from objstore_site.running import Servers, reach_running_store, read_servers, write_servers
 

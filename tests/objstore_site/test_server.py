@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from core.config import environment
+from objstore_core.base.config import environment
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import command, directories, variables, webhooks
 

@@ -11,8 +11,8 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from core import clock
-from core import config as configuration
+from objstore_core.base import clock
+from objstore_core.base import config as configuration
 from storage_nodes.formats.shard_name import ShardName
 from tests.support.clock import FakeClock
 from tests.support.nodes import RunningNode, running_node

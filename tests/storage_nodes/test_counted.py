@@ -8,10 +8,10 @@ from uuid import UUID
 
 import pytest
 
-from core.config import config
-from core.errors import DriveFenced
-from core.observability import metrics
-from core.observability.metrics import Metric
+from objstore_core.base.config import config
+from objstore_core.base.errors import DriveFenced
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.metrics import Metric
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located, Stored

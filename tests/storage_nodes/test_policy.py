@@ -2,7 +2,7 @@
 
 import pytest
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 from storage_nodes.policy import OFFERED, policy
 
 

@@ -6,7 +6,7 @@ from uuid import UUID
 import psycopg
 import pytest
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 from tests.support.segment_rows import Bench
 
 NOBODY = UUID(int=1)

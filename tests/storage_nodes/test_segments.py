@@ -5,8 +5,8 @@ from uuid import UUID
 
 import pytest
 
-from core import failpoints
-from core.errors import InvalidArgument, SegmentClosed
+from objstore_core.base import failpoints
+from objstore_core.base.errors import InvalidArgument, SegmentClosed
 from storage_nodes.formats.pack_format import scan
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName

@@ -8,8 +8,8 @@ import boto3
 from botocore.client import BaseClient
 from botocore.config import Config
 
-from tests.s3.raw import ANSWER_WITHIN_S, Raw
 from tests.support.local_store import LocalStore
+from tests.support.raw import ANSWER_WITHIN_S, Raw
 
 
 @dataclass(frozen=True, kw_only=True)

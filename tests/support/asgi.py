@@ -11,18 +11,18 @@ from typing import Any
 from uuid import UUID
 
 from buckets.values import BucketView
-from core.config import Config
-from core.hashing.checksums import EMPTY_SHA256
-from core.observability.request_log import AccessLog
-from core.signing.sigv4_client import Signer
 from objects.metadata.found import Found, Question
 from objects.rate_limits.limiter import RateLimiter
-from s3.gateway import Gateway
-from s3.matching import match
-from s3.wire import Call, Operation, Reply
-from tenants.access import ALLOW_ALL
-from tenants.policy.parser import compile_policy
-from tenants.principal import Caller
+from objstore_api.s3.gateway import Gateway
+from objstore_api.s3.matching import match
+from objstore_api.s3.wire import Call, Operation, Reply
+from objstore_core.base.config import Config
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants.access import ALLOW_ALL
+from objstore_core.tenants.policy.parser import compile_policy
+from objstore_core.tenants.principal import Caller
 
 ENDPOINT = "http://127.0.0.1:9000"
 URL = ENDPOINT + "/bucket/key"

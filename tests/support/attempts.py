@@ -13,8 +13,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import quote
 
-from core.hashing.checksums import digest, encode
-from s3.wire import Operation
+from objstore_api.s3.wire import Operation
+from objstore_core.base.hashing.checksums import digest, encode
 from tests.support import raw_asgi
 from tests.support.house import House, Target
 from tests.support.raw_asgi import Request

@@ -5,10 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 import msgspec
 
-from core.config import config
-from objstore_backup import catalog, names, retention
-from objstore_backup.destinations.base import Destination
-from objstore_backup.names import WalRange
+from objstore_core.base.config import config
+from objstore_features.backup import catalog, names, retention
+from objstore_features.backup.destinations.base import Destination
+from objstore_features.backup.names import WalRange
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 CHAIN = "20260301t000000z000001"

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 import psycopg
 from botocore.exceptions import ClientError
 
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.local_store import SMALL, running_store, wait_for
 from tests.support.regions import relay
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from hypothesis import strategies as st
 
-from core.errors import StoreError
-from core.hashing import checksums
-from core.signing import sigv4
-from s3.request.chunked import Decoder
+from objstore_api.s3.request.chunked import Decoder
+from objstore_core.base.errors import StoreError
+from objstore_core.base.hashing import checksums
+from objstore_core.base.signing import sigv4
 from tests.support.framing import frames
 
 NAME = "x-amz-checksum-crc32"

@@ -3,8 +3,8 @@
 from pathlib import Path
 from uuid import UUID
 
-from jobs import journal_placement
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import journal_placement
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive
 from storage_nodes.segment_models import Segment

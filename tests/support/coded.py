@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from core.io import bridge
+from objstore_core.base.io import bridge
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.striping import Striping
 from storage_nodes.formats.pack_format import parse_record, record_length

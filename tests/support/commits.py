@@ -9,12 +9,12 @@ from typing import Any
 
 import psycopg
 
-from core.config import config
-from core.names import new_id
 from objects.engine.writing import described
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.values.draft import Conditions, Draft
+from objstore_core.base.config import config
+from objstore_core.base.names import new_id
 from tests.support.namespace import Namespace
 
 IF_ABSENT = Conditions(if_none_match="*")

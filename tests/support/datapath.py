@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 
-from core.config import override
-from core.db.pools import Lanes
-from core.names import new_id
 from objects.store import Store
+from objstore_core.base.config import override
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.names import new_id
 from storage_nodes.segment_rows import SegmentRows
 from storage_nodes.segments import Segments
 from tests.support.namespace import Verbs, new_bucket, new_tenant

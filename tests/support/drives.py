@@ -14,8 +14,8 @@ from uuid import UUID
 
 from django.db import connection
 
-from core import failpoints
-from core.errors import NodeUnreachable
+from objstore_core.base import failpoints
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.formats.pack_format import aligned
 from storage_nodes.formats.shard_file import HEADER_SIZE

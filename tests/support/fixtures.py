@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from core import failpoints
+from objstore_core.base import failpoints
 
 if TYPE_CHECKING:
     from django.test import Client

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from core.signing import sigv4
+from objstore_core.base.signing import sigv4
 
 
 def frames(*chunks: bytes, trailer: bytes = b"", signed: sigv4.ChunkChain | None = None) -> bytes:

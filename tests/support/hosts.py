@@ -11,9 +11,9 @@ from pathlib import Path
 import psycopg
 
 from benchmarks import processes
-from objstore_site.ha.reports import read_view
+from objstore_site.failover.reports import read_view
 from objstore_site.hosts import membership
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}

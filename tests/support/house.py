@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from buckets import control
-from core.config import config
-from core.db.pools import MISC
-from core.names import random_hex
-from core.signing.sigv4_client import Signer
-from s3.gateway import Gateway
-from tenants import accounts, credentials
-from tenants.models import AccountUser
+from objstore_api.s3.gateway import Gateway
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.names import random_hex
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.models import AccountUser
 from tests.support.asgi import Response
 from tests.support.namespace import store_in_memory
 from tests.support.raw_asgi import RawClient, Request, in_header

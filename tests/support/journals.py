@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import orjson
 
-from journal.format import Decoder, Entry, JournalFooter, JournalHeader, Place
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.format import Decoder, Entry, JournalFooter, JournalHeader, Place
 from tests.support.drives import MemoryStorage
 from tests.support.local_store import wait_for
 from tests.support.work import perform

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from random import Random
 
-from core.config import Coding, config
-from core.errors import DriveFenced
+from objstore_core.base.config import Coding, config
+from objstore_core.base.errors import DriveFenced
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.erasure.striping import Striping
 from storage_nodes.formats.shard_file import (

@@ -11,7 +11,7 @@ from typing import Any
 
 import psycopg
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 
 KEYS = 100_000
 _FILL = """

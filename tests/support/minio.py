@@ -7,7 +7,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from benchmarks.peers import INSTALLED, Server
 from objstore_site.local import programs
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 from tests.support.local_store import wait_for
 
 ROOT = ("minio-root", "minio-root-secret")

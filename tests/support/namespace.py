@@ -14,12 +14,6 @@ from typing import Any, TypeVar
 from uuid import UUID
 
 from buckets import control
-from core.config import override
-from core.db.pools import MISC, Lanes
-from core.errors import NotEnoughShards, SegmentClosed
-from core.io.streams import Whole
-from core.names import new_id, random_hex
-from core.ranges import ByteRange
 from objects.access.requester import Requester
 from objects.engine import reading as read
 from objects.engine import writing as write
@@ -30,7 +24,13 @@ from objects.services.versions.delete import Deleted
 from objects.store import Store
 from objects.values.client import ClientInfo
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
-from tenants import accounts
+from objstore_core.base.config import override
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.errors import NotEnoughShards, SegmentClosed
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.names import new_id, random_hex
+from objstore_core.base.ranges import ByteRange
+from objstore_core.tenants import accounts
 
 T = TypeVar("T")
 MiB = 1 << 20

@@ -19,7 +19,7 @@ from uuid import UUID, uuid4
 
 import psycopg
 
-from core import config as configuration
+from objstore_core.base import config as configuration
 from storage_nodes.node import keyfile
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host

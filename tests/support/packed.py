@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 from storage_nodes.formats.pack_format import SegmentRecords, aligned
 from storage_nodes.formats.shard_file import ShardHeader
 from storage_nodes.formats.shard_name import ShardName

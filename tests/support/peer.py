@@ -1,7 +1,7 @@
 """A client at the other end of one connection of the gateway's, without a socket.
 
 Here: the transport, what is said and answered, small applications. Not here: what a connection
-must do (tests/unit/s3).
+must do (tests/objstore_api/s3).
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from s3.http.connection import Connection
-from s3.http.connections import Connections
-from s3.http.exchange import Application, Message, bare_refusal
+from objstore_api.s3.http.connection import Connection
+from objstore_api.s3.http.connections import Connections
+from objstore_api.s3.http.exchange import Application, Message, bare_refusal
 
 # Heads of requests; a PUT's wants the length of its body.
 GET = b"GET /key?versions HTTP/1.1\r\nHost: store\r\n\r\n"

@@ -6,18 +6,17 @@ import importlib
 import pkgutil
 from collections.abc import Iterable
 
-import core
-import jobs
 import objects
-import s3
+import objstore_api.s3
+import objstore_core
 import storage_nodes
 import workers
-from core import failpoints
+from objstore_core.base import failpoints
 
 
 def registered() -> dict[str, str]:
     """Every failpoint any process of the store declares: name and crash point."""
-    for package in (core, jobs, storage_nodes, objects, s3, workers):
+    for package in (objstore_core, storage_nodes, objects, objstore_api.s3, workers):
         for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             if ".migrations" not in found.name and not found.name.endswith("__main__"):
                 importlib.import_module(found.name)

@@ -25,7 +25,7 @@ from pathlib import Path
 from uuid import UUID
 
 from benchmarks import processes
-from core.errors import StoreError
+from objstore_core.base.errors import StoreError
 from storage_nodes.node import keyfile
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from tests.support import campaign, faults

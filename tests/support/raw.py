@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 from botocore.exceptions import ClientError
 
-from core.signing.sigv4_client import Signer
+from objstore_core.base.signing.sigv4_client import Signer
 
 ANSWER_WITHIN_S = 180.0
 

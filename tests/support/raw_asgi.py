@@ -13,9 +13,9 @@ from functools import partial
 from hashlib import sha256
 from urllib.parse import urlsplit
 
-from core.hashing import checksums
-from core.signing import sigv4
-from core.signing.sigv4_client import Signer
+from objstore_core.base.hashing import checksums
+from objstore_core.base.signing import sigv4
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support.asgi import ENDPOINT, Client, Response
 from tests.support.framing import frames
 

@@ -12,15 +12,15 @@ from uuid import UUID
 from django.db import connection
 
 from buckets import control
-from core.io.streams import Whole
-from core.names import new_id
 from objects.engine import copying as copy
 from objects.engine.amending import amend
 from objects.services.multipart_uploads import multipart
 from objects.values.draft import UNCONDITIONAL, Draft
-from objstore_django import statements
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts, credentials
 from storage_nodes.node.identity import FORMAT, IDENTITY
-from tenants import accounts, credentials
 from tests.support.drives import CLUSTER, MemoryStorage
 from tests.support.journals import copy_changes
 from tests.support.namespace import Namespace, acting

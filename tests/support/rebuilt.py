@@ -9,11 +9,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from core import config as configuration
-from journal.rebuild.rebuilding import rebuild
-from journal.rebuild.report import Report
-from objstore_events.recovery import restore_queue
+from objstore_core.base import config as configuration
+from objstore_features.events.recovery import restore_queue
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.rebuild.rebuilding import rebuild
+from storage_nodes.journal.rebuild.report import Report
 from tests.support import session
 from tests.support.drives import MemoryStorage, installed
 from tests.support.journals import begin, copy_changes

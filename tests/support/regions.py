@@ -8,7 +8,7 @@ import threading
 from contextlib import ExitStack, contextmanager, suppress
 from urllib.parse import urlsplit
 
-from tests.s3.accounts import patient_client
+from tests.support.accounts import patient_client
 from tests.support.local_store import SMALL, running_store, wait_for
 
 

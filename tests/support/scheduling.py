@@ -5,7 +5,13 @@ from pathlib import PurePosixPath
 from xdist.scheduler import LoadFileScheduling
 
 # The tests of each of these packages share one live store, so they run together on one worker.
-SHARING_A_STORE = ("tests/s3", "tests/browser", "tests/clients", "tests/cells", "tests/minio")
+SHARING_A_STORE = (
+    "tests/objstore_api/s3/live",
+    "tests/objstore_api/dashboard/browser",
+    "tests/clients",
+    "tests/objstore_features/namespace/cells",
+    "tests/objstore_api/s3/minio",
+)
 # The longest go first, so that the last minutes of a run keep every worker busy.
 FIRST = (*SHARING_A_STORE, "tests/model", "tests/manual", "tests/cluster")
 

@@ -2,9 +2,9 @@
 
 from uuid import UUID
 
-from core.config import Config
-from core.db.pools import Lanes
-from core.names import new_id
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.names import new_id
 from storage_nodes.segment_rows import SegmentRows
 
 

@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from core.config import config
-from core.errors import DriveGone
+from objstore_core.base.config import config
+from objstore_core.base.errors import DriveGone
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located, Stored
 from storage_nodes.segment_rows import Whereabouts

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from core.errors import StoreError
-from objstore_select.engine import Execution
-from objstore_select.events import Records, Stats
-from objstore_select.request import CsvInput, JsonInput, JsonOutput, SelectRequest
+from objects.select.engine import Execution
+from objects.select.events import Records, Stats
+from objects.select.request import CsvInput, JsonInput, JsonOutput, SelectRequest
+from objstore_core.base.errors import StoreError
 
 CSV, HEADED = CsvInput(), CsvInput(file_header_info="USE")
 LINES, DOCUMENT = JsonInput(type="LINES"), JsonInput(type="DOCUMENT")

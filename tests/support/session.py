@@ -29,7 +29,7 @@ import redis
 from django.db import connections
 from psycopg.conninfo import conninfo_to_dict
 
-from core import config as configuration
+from objstore_core.base import config as configuration
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
 from objstore_site.local.redis import EmbeddedRedis
 from tests.support.repository import REPOSITORY

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from core.signing import sigv4, sigv4_claim
-from core.signing.sigv4_client import Signer
+from objstore_core.base.signing import sigv4, sigv4_claim
+from objstore_core.base.signing.sigv4_client import Signer
 
 ACCESS_KEY = "AKIAIOSFODNN7EXAMPLE"
 SECRET = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"

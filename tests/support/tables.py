@@ -8,7 +8,7 @@ from typing import Any
 
 import psycopg
 
-from journal.registry import BY_NAME
+from storage_nodes.journal.registry import BY_NAME
 
 # What is observed, estimated or made up anew; everything else comes back as it was.
 NOT_COMPARED = {name: set(table.ignore) for name, table in BY_NAME.items()} | {

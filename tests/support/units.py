@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from jobs.step import Step
+from objstore_core.jobs.step import Step
 from tests.support.work import age
 from workers.runtime.context import Context
 from workers.runtime.dispatcher import Dispatcher

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from core.io.streams import Whole
 from objects.engine import copying
 from objects.metadata import queries
 from objects.services.multipart_uploads import multipart
 from objects.values import wire
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
+from objstore_core.base.io.streams import Whole
 from tests.support.namespace import Namespace, acting
 
 

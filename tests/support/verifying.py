@@ -1,7 +1,7 @@
 """A store to be verified: segments in rows and on drives in memory, their files, what hurts those.
 
 Here: asking for verification, and having the work done that it owes. Not here: what it must find
-(tests/unit/storage_nodes).
+(tests/storage_nodes).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from core import config as configuration
+from objstore_core.base import config as configuration
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.verify import walk
 from tests.support.drives import CLUSTER, MemoryStorage, ask, installed

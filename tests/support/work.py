@@ -9,9 +9,9 @@ from uuid import UUID
 
 from django.db import connection
 
-from jobs.catalogue import FAMILIES, Family
-from jobs.enqueue import enqueue
-from jobs.models import Job
+from objstore_core.jobs.catalogue import FAMILIES, Family
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
 from workers.runtime.registry import HANDLERS, Handler, handles
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from core import config as configuration
+from objstore_core.base import config as configuration
 
 if TYPE_CHECKING:
     from tests.support.drives import MemoryStorage
@@ -31,7 +31,7 @@ def drives(database: str) -> Iterator[MemoryStorage]:
 @pytest.fixture
 def journaled(database: str) -> None:
     """As if the journal had every change there will be."""
-    importlib.import_module("objstore_django.statements").changed(
+    importlib.import_module("objstore_core.django_helpers.statements").changed(
         "INSERT INTO journal_state (lineage, origin, number, snapshot, xid)"
         " VALUES (gen_random_uuid(), journal_origin(), 1, 1, '9223372036854775807')"
     )

@@ -15,8 +15,8 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from core.config import config
-from core.errors import StoreError
+from objstore_core.base.config import config
+from objstore_core.base.errors import StoreError
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_name import ShardName

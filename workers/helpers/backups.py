@@ -5,10 +5,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from core.errors import LeaseLost, StoreError
-from core.io import deadline
-from jobs.step import NotYet
-from objstore_backup.destinations.base import Check
+from objstore_core.base.errors import LeaseLost, StoreError
+from objstore_core.base.io import deadline
+from objstore_core.jobs.step import NotYet
+from objstore_features.backup.destinations.base import Check
 from workers.runtime import stopping
 from workers.runtime.context import Context
 

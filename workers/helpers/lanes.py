@@ -13,16 +13,16 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from core.errors import OperationAborted, TierUnavailable
-from core.io import deadline
-from jobs import control
-from jobs.catalogue import Family
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, PAUSED, READY, Job
-from jobs.step import NotYet, Step
 from objects import blocking
 from objects.store import Store
-from objstore_django import statements
+from objstore_core.base.errors import OperationAborted, TierUnavailable
+from objstore_core.base.io import deadline
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import Family
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, PAUSED, READY, Job
+from objstore_core.jobs.step import NotYet, Step
 from workers.runtime import stopping
 from workers.runtime.context import Context
 

@@ -11,11 +11,6 @@ from uuid import UUID
 
 from django.db import transaction
 
-from core import clock
-from core.errors import OperationAborted, StoreError
-from core.observability import metrics
-from jobs.catalogue import Family
-from jobs.step import NotYet, Step
 from objects.maintenance import indexes
 from objects.metadata.found import Found, Question
 from objects.models import Transfer
@@ -25,7 +20,12 @@ from objects.store import Store
 from objects.tiers import copies, transfers
 from objects.tiers.registered import checked_tier
 from objects.values import wire
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import OperationAborted, StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import Family
+from objstore_core.jobs.step import NotYet, Step
 from workers.helpers import lanes
 from workers.runtime import stopping
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from jobs.step import GiveUp
 from objects.maintenance import rewrite
+from objstore_core.jobs.step import GiveUp
 from storage_nodes.maintenance import copies
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow

@@ -14,11 +14,11 @@ from concurrent.futures import Future
 from typing import Any, Protocol, TypeVar
 from uuid import UUID
 
-from core.config import config
-from core.db.pools import Lanes
-from core.errors import NodeUnreachable
-from core.io import bridge
-from core.io.malloc import keep_freed_buffers
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import NodeUnreachable
+from objstore_core.base.io import bridge
+from objstore_core.base.io.malloc import keep_freed_buffers
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.cluster.placement import Candidate

@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from core.config import config
-from core.failpoints import declare
 from objects.maintenance import rewrite
+from objstore_core.base.config import config
+from objstore_core.base.failpoints import declare
 from storage_nodes.cluster.placement import place
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_file import ShardHeader

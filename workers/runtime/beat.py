@@ -13,8 +13,8 @@ from typing import Any
 from celery.beat import Scheduler
 from django.db import Error, connection
 
-from jobs.catalogue import FAMILIES
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import FAMILIES
 
 log = logging.getLogger(__name__)
 

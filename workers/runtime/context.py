@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 from uuid import UUID
 
-from jobs.catalogue import Family
-from jobs.lease import Lease
+from objstore_core.jobs.catalogue import Family
+from objstore_core.jobs.lease import Lease
 
 
 class Context:

@@ -16,12 +16,12 @@ from uuid import UUID
 
 from django.db import Error, connection
 
-from core import clock, failpoints
-from core.config import config
-from jobs import queries
-from jobs.catalogue import FAMILIES, LONGEST_WAIT_S
-from objstore_backup import settings as backup_settings
-from objstore_django import statements
+from objstore_core.base import clock, failpoints
+from objstore_core.base.config import config
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import queries
+from objstore_core.jobs.catalogue import FAMILIES, LONGEST_WAIT_S
+from objstore_features.backup import settings as backup_settings
 from workers.runtime.gauges import Gauges
 from workers.runtime.tasks import Due, lying, publish
 

@@ -6,22 +6,22 @@ Here: gauges read from tables. Not here: counters, which the process that counts
 from __future__ import annotations
 
 from buckets.directory import IS_AT_HOME
-from core import clock
-from core.config import config
-from core.observability import metrics
-from jobs import feed_status, queries
-from jobs.catalogue import FAMILIES
-from jobs.models import STATES, FeedCursor
 from objects.services.reports import availability
 from objects.services.tiers import report as tier_report
 from objects.services.tiers.access import report as access_report
-from objstore_backup import status as backup_status
-from objstore_cdn import purges as cdn_purges
-from objstore_django import statements
-from objstore_events import delivery
-from objstore_inventory import schedule as inventory_schedule
-from objstore_namespace import status as namespace_status
-from replication import links
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import feed_status, queries
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.models import STATES, FeedCursor
+from objstore_features.backup import status as backup_status
+from objstore_features.cdn import purges as cdn_purges
+from objstore_features.events import delivery
+from objstore_features.inventory import schedule as inventory_schedule
+from objstore_features.namespace import status as namespace_status
+from objstore_features.replication.transfers import links
 from storage_nodes.cluster import exposure, survey
 from storage_nodes.models import Drive, Node
 

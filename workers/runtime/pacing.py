@@ -3,11 +3,11 @@
 import time
 from collections.abc import Iterator
 
-from core import clock
-from jobs.catalogue import ENCODE, FAMILIES, LONGEST_WAIT_S, REPAIR, Family
-from jobs.models import LEASED, READY, Job
-from jobs.step import NotYet, Step
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import ENCODE, FAMILIES, LONGEST_WAIT_S, REPAIR, Family
+from objstore_core.jobs.models import LEASED, READY, Job
+from objstore_core.jobs.step import NotYet, Step
 
 # A longer wait is spent in the queue instead of in a worker.
 _LONGEST_SLEEP_S = 1.0

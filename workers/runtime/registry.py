@@ -12,8 +12,8 @@ import pkgutil
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from jobs.catalogue import Family
-from jobs.step import Step
+from objstore_core.jobs.catalogue import Family
+from objstore_core.jobs.step import Step
 from workers.runtime.context import Context
 
 Handler = Callable[[str, Any, Context], Iterator[Step]]

@@ -14,8 +14,8 @@ from contextlib import contextmanager
 
 from django.db import Error, connection
 
-from core import clock
-from jobs.lease import Lease
+from objstore_core.base import clock
+from objstore_core.jobs.lease import Lease
 
 log = logging.getLogger(__name__)
 

@@ -14,14 +14,14 @@ from uuid import UUID
 
 from django.db import Error, connection
 
-from core import clock
-from core.config import config
-from core.errors import LeaseLost, StoreError
-from core.observability import metrics
-from core.request_context import RequestContext, acting_as
-from jobs.lease import Lease
-from jobs.models import CANCELLED, DONE
-from jobs.step import GiveUp, NotYet, Step
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import LeaseLost, StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.jobs.lease import Lease
+from objstore_core.jobs.models import CANCELLED, DONE
+from objstore_core.jobs.step import GiveUp, NotYet, Step
 from workers.runtime import pacing, stopping
 from workers.runtime.context import Context
 from workers.runtime.registry import handler_of

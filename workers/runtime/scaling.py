@@ -14,9 +14,9 @@ from celery.signals import worker_process_shutdown
 from celery.worker import state
 from celery.worker.autoscale import Autoscaler
 
-from core import clock
-from jobs.catalogue import JOURNAL
 from objects import blocking
+from objstore_core.base import clock
+from objstore_core.jobs.catalogue import JOURNAL
 
 CHECK_EVERY_S = 10.0
 GROW_AFTER_S = 0.5

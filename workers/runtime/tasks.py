@@ -20,9 +20,9 @@ from celery import Task, current_app, shared_task
 from celery.signals import worker_init
 from django.db import close_old_connections, connection
 
-from core.config import config
-from core.observability import metrics
-from jobs.catalogue import FAMILIES, Family
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.jobs.catalogue import FAMILIES, Family
 from workers.runtime.registry import handler_of
 from workers.runtime.runner import run_job
 

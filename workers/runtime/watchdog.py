@@ -16,10 +16,10 @@ from celery.signals import worker_init, worker_ready, worker_shutting_down
 from celery.worker import state
 from django.db import Error, connection
 
-from core import clock
-from jobs import queries
-from jobs.catalogue import FAMILIES
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import queries
+from objstore_core.jobs.catalogue import FAMILIES
 from workers.runtime import stopping
 
 log = logging.getLogger(__name__)

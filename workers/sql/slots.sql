@@ -25,7 +25,7 @@ BEGIN
         WHEN 'usage' THEN
             RETURN EXISTS (SELECT FROM usage_delta);
         WHEN 'journal' THEN
-            -- Places of another history tell nothing of this one's changes (jobs/sql/journal.sql).
+            -- Places of another history tell nothing of this one's changes (objstore_core/jobs/sql/journal.sql).
             RETURN NOT EXISTS (
                 SELECT FROM journal_state s
                 WHERE s.snapshot IS NOT NULL AND s.origin = journal_origin()

@@ -10,10 +10,10 @@ from django.db import transaction
 from buckets import control
 from buckets.management import protection
 from buckets.models import FAST, STRICT, Bucket
-from core.config import config
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from tenants import accounts, limits
-from tenants.management import limit_options
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.tenants import accounts, limits
+from objstore_core.tenants.management import limit_options
 
 
 class Command(NounCommand):

@@ -6,8 +6,8 @@ from dataclasses import asdict, replace
 
 from buckets import control
 from buckets.configuration.website import Website
-from core.config import config
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 
 
 class Command(NounCommand):

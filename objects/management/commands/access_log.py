@@ -6,9 +6,9 @@ from django.db import transaction
 
 from buckets import control
 from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
-from core.errors import AccessDenied
 from objects.services.access_logs import targets
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.base.errors import AccessDenied
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 
 
 class Command(NounCommand):

@@ -5,11 +5,11 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from buckets import control
-from jobs.progress_bar import wait_with_progress
 from objects.models import Version
 from objects.services.reports import durability_report
 from objects.values.wire import version_id
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_core.jobs.progress_bar import wait_with_progress
 from storage_nodes.cluster import exposure
 from storage_nodes.cluster.status_text import journal_line
 

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 from buckets import control
 from buckets.configuration.lifecycle import MAX_DAYS
-from core import clock
 from objects.services.lifecycle.preview import preview
-from objstore_django.commands import Answer, NounCommand, Options, number, table
+from objstore_core.base import clock
+from objstore_core.django_helpers.commands import Answer, NounCommand, Options, number, table
 
 
 class Command(NounCommand):

@@ -7,16 +7,16 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from buckets.configuration.object_lock import MODES
-from core.errors import NoSuchBucket
-from core.names import check_key
 from objects import blocking
 from objects.access import authorization
 from objects.access.requester import system
 from objects.metadata.found import Found
 from objects.services.versions import locking as service
 from objects.values.lock_state import UNLOCKED, Lock, future_date, parse_date
-from objstore_django.commands import Answer, NounCommand, Options
-from tenants.principal import SYSTEM
+from objstore_core.base.errors import NoSuchBucket
+from objstore_core.base.names import check_key
+from objstore_core.django_helpers.commands import Answer, NounCommand, Options
+from objstore_core.tenants.principal import SYSTEM
 
 
 class Command(NounCommand):

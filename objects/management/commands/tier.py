@@ -11,12 +11,12 @@ from django.core.management.base import CommandError
 from tqdm import tqdm
 
 from buckets.models import StorageClass
-from jobs import passes
-from jobs.models import Job, JobDone
 from objects.services.tiers import control, report
 from objects.tiers.backends.opening import BACKENDS
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number
-from tenants import accounts
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_core.jobs import passes
+from objstore_core.jobs.models import Job, JobDone
+from objstore_core.tenants import accounts
 
 
 class Command(NounCommand):

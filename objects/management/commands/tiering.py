@@ -14,8 +14,8 @@ from objects import blocking
 from objects.access.requester import system
 from objects.services.tiers import reservations
 from objects.services.tiers.access import levels, preview, report, rules
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number, table
-from tenants import accounts
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number, table
+from objstore_core.tenants import accounts
 
 _SETTINGS = ("days", "storage_policy", "drive_group", "tier")
 

@@ -7,11 +7,11 @@ import re
 from collections.abc import Iterable, Iterator
 from itertools import chain, repeat
 
-from core import errors
-from objstore_select.limits import MAX_RECORD_BYTES
-from objstore_select.readers import text
-from objstore_select.readers.source import Source
-from objstore_select.request import CsvInput
+from objects.select.limits import MAX_RECORD_BYTES
+from objects.select.readers import text
+from objects.select.readers.source import Source
+from objects.select.request import CsvInput
+from objstore_core.base import errors
 
 Record = list[str]
 

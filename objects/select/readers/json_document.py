@@ -9,12 +9,12 @@ from typing import Any
 
 import ijson
 
-from core import errors
-from objstore_select.limits import MAX_DEPTH, MAX_RECORD_BYTES
-from objstore_select.readers import text
-from objstore_select.sql.paths import choose_key
-from objstore_select.sql.syntax import Name, Step, Wildcard
-from objstore_select.sql.values import MISSING
+from objects.select.limits import MAX_DEPTH, MAX_RECORD_BYTES
+from objects.select.readers import text
+from objects.select.sql.paths import choose_key
+from objects.select.sql.syntax import Name, Step, Wildcard
+from objects.select.sql.values import MISSING
+from objstore_core.base import errors
 
 Event = tuple[str, Any]
 

@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any, NoReturn
 
-from core import errors
-from objstore_select.limits import MAX_DEPTH
-from objstore_select.readers import text
-from objstore_select.sql import paths
-from objstore_select.sql.syntax import Step
+from objects.select.limits import MAX_DEPTH
+from objects.select.readers import text
+from objects.select.sql import paths
+from objects.select.sql.syntax import Step
+from objstore_core.base import errors
 
 
 def _refuse_constant(word: str) -> NoReturn:

@@ -16,10 +16,10 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from pyarrow import types
 
-from core import errors
-from objstore_select.readers.source import Source
-from objstore_select.sql import timestamps
-from objstore_select.sql.values import shown
+from objects.select.readers.source import Source
+from objects.select.sql import timestamps
+from objects.select.sql.values import shown
+from objstore_core.base import errors
 
 Conversion = Callable[[Any], Any]
 

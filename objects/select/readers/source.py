@@ -6,7 +6,7 @@ import bz2
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 
-from core import errors
+from objstore_core.base import errors
 
 # Readers rely on this being well below the size limit of a record.
 CHUNK_BYTES = 128 << 10

@@ -5,9 +5,9 @@ from __future__ import annotations
 import codecs
 from collections.abc import Iterable, Iterator
 
-from core import errors
-from objstore_select.limits import MAX_RECORD_BYTES
-from objstore_select.readers.source import Source
+from objects.select.limits import MAX_RECORD_BYTES
+from objects.select.readers.source import Source
+from objstore_core.base import errors
 
 _SIGNATURES = {
     (b"\xff\xfe", b"\xfe\xff"): "It is UTF-16; save it as UTF-8.",

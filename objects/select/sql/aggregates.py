@@ -5,11 +5,11 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from core import errors
-from objstore_select.sql.casts import to_operand
-from objstore_select.sql.operators import ARITHMETIC, comparison
-from objstore_select.sql.timestamps import Timestamp
-from objstore_select.sql.values import DECIMALS, MISSING, NUMBERS, Evaluator, checked_int
+from objects.select.sql.casts import to_operand
+from objects.select.sql.operators import ARITHMETIC, comparison
+from objects.select.sql.timestamps import Timestamp
+from objects.select.sql.values import DECIMALS, MISSING, NUMBERS, Evaluator, checked_int
+from objstore_core.base import errors
 
 _ADD = ARITHMETIC["+"]
 

@@ -7,10 +7,9 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from core import errors
-from objstore_select.sql import timestamps
-from objstore_select.sql.timestamps import Timestamp
-from objstore_select.sql.values import (
+from objects.select.sql import timestamps
+from objects.select.sql.timestamps import Timestamp
+from objects.select.sql.values import (
     DECIMALS,
     MAX_INT,
     MIN_INT,
@@ -20,6 +19,7 @@ from objstore_select.sql.values import (
     parse_number,
     to_text,
 )
+from objstore_core.base import errors
 
 BOOLEANS = {"true": True, "false": False}
 

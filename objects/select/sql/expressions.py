@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from core import clock, errors
-from objstore_select.sql import casts, functions, like, operators, timestamps
-from objstore_select.sql.aggregates import AGGREGATES, Aggregate
-from objstore_select.sql.functions import Conversion
-from objstore_select.sql.scopes import Scope
-from objstore_select.sql.syntax import Name, Node
-from objstore_select.sql.values import MISSING, Evaluator, described, is_unknown, shown
+from objects.select.sql import casts, functions, like, operators, timestamps
+from objects.select.sql.aggregates import AGGREGATES, Aggregate
+from objects.select.sql.functions import Conversion
+from objects.select.sql.scopes import Scope
+from objects.select.sql.syntax import Name, Node
+from objects.select.sql.values import MISSING, Evaluator, described, is_unknown, shown
+from objstore_core.base import clock, errors
 
 _CONDITIONS = frozenset({"and", "or", "not", "compare", "is", "like", "between", "in"})
 

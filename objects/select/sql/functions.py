@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from core import errors
-from objstore_select.limits import MAX_RECORD_BYTES
-from objstore_select.sql import casts, time_format, timestamps
-from objstore_select.sql.values import described, is_unknown
+from objects.select.limits import MAX_RECORD_BYTES
+from objects.select.sql import casts, time_format, timestamps
+from objects.select.sql.values import described, is_unknown
+from objstore_core.base import errors
 
 Conversion = Callable[[Any], Any]
 

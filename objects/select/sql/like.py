@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable
 from functools import lru_cache
 
-from core import errors
-from objstore_select.sql.values import shown
+from objects.select.sql.values import shown
+from objstore_core.base import errors
 
 
 @lru_cache(16)

@@ -8,10 +8,9 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from core import errors
-from objstore_select.sql.casts import BOOLEANS, to_operand, to_timestamp
-from objstore_select.sql.timestamps import Timestamp
-from objstore_select.sql.values import (
+from objects.select.sql.casts import BOOLEANS, to_operand, to_timestamp
+from objects.select.sql.timestamps import Timestamp
+from objects.select.sql.values import (
     DECIMALS,
     MISSING,
     NUMBERS,
@@ -19,6 +18,7 @@ from objstore_select.sql.values import (
     is_unknown,
     parse_number,
 )
+from objstore_core.base import errors
 
 Binary = Callable[[Any, Any], Any]
 

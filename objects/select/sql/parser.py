@@ -9,12 +9,12 @@ from typing import Any
 
 from lark import Lark, Token, Transformer, UnexpectedCharacters, UnexpectedToken, v_args
 
-from core import errors
-from objstore_select.limits import MAX_DEPTH
-from objstore_select.sql import timestamps
-from objstore_select.sql.keywords import RESERVED
-from objstore_select.sql.syntax import Item, Name, Node, Query, Step, Wildcard
-from objstore_select.sql.values import MISSING, parse_number, shown
+from objects.select.limits import MAX_DEPTH
+from objects.select.sql import timestamps
+from objects.select.sql.keywords import RESERVED
+from objects.select.sql.syntax import Item, Name, Node, Query, Step, Wildcard
+from objects.select.sql.values import MISSING, parse_number, shown
+from objstore_core.base import errors
 
 _CONSTANTS = {"NULL": None, "MISSING": MISSING, "TRUE": True, "FALSE": False}
 _UNSUPPORTED = {

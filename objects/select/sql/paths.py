@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from core import errors
-from objstore_select.sql.syntax import Name, Step, Wildcard
-from objstore_select.sql.values import MISSING, shown
+from objects.select.sql.syntax import Name, Step, Wildcard
+from objects.select.sql.values import MISSING, shown
+from objstore_core.base import errors
 
 
 def choose_key(name: Name, candidates: Sequence[str]) -> str | None:

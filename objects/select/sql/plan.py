@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-from core import errors
-from objstore_select.sql.expressions import Compiler, is_aggregate
-from objstore_select.sql.scopes import Scope
-from objstore_select.sql.syntax import Item, Name, Query, Wildcard
+from objects.select.sql.expressions import Compiler, is_aggregate
+from objects.select.sql.scopes import Scope
+from objects.select.sql.syntax import Item, Name, Query, Wildcard
+from objstore_core.base import errors
 
 
 class Plan:

@@ -7,10 +7,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 
-from core import errors
-from objstore_select.sql import paths
-from objstore_select.sql.syntax import Name, Query, Step, Wildcard
-from objstore_select.sql.values import MISSING, Evaluator, shown
+from objects.select.sql import paths
+from objects.select.sql.syntax import Name, Query, Step, Wildcard
+from objects.select.sql.values import MISSING, Evaluator, shown
+from objstore_core.base import errors
 
 _POSITIONAL = re.compile(r"_([0-9]{1,9})")
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any
 
-from core import errors
-from objstore_select.limits import MAX_DEPTH
-from objstore_select.sql.keywords import RESERVED
+from objects.select.limits import MAX_DEPTH
+from objects.select.sql.keywords import RESERVED
+from objstore_core.base import errors
 
 
 @dataclass(frozen=True)

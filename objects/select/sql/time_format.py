@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable
 from functools import lru_cache, partial
 
-from core import errors
-from objstore_select.sql.timestamps import Timestamp
-from objstore_select.sql.values import shown
+from objects.select.sql.timestamps import Timestamp
+from objects.select.sql.values import shown
+from objstore_core.base import errors
 
 Field = Callable[[Timestamp], str]
 

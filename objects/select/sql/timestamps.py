@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 
-from core import errors
+from objstore_core.base import errors
 
 PARTS = ("year", "month", "day", "hour", "minute", "second")
 OFFSET_PARTS = ("timezone_hour", "timezone_minute")

@@ -13,8 +13,8 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from core import errors
-from objstore_select.sql.timestamps import Timestamp
+from objects.select.sql.timestamps import Timestamp
+from objstore_core.base import errors
 
 
 class Missing:

@@ -6,11 +6,6 @@ from functools import partial
 
 from buckets.configuration.access_logging import BucketLogging
 from buckets.values import BucketView
-from core import clock
-from core.errors import InvalidTargetBucketForLogging
-from core.io.streams import Whole
-from core.names import random_hex
-from core.request_context import RequestContext, acting_as
 from objects.access import authorization
 from objects.access_logs.buffer import LogFile
 from objects.access_logs.records import Record
@@ -18,7 +13,12 @@ from objects.engine import writing
 from objects.services.access_logs import targets
 from objects.store import Store
 from objects.values.draft import Draft
-from tenants.principal import SYSTEM
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidTargetBucketForLogging
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.names import random_hex
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.tenants.principal import SYSTEM
 
 
 def is_logged(bucket: BucketView) -> bool:

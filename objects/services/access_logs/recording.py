@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from buckets.values import BucketView
-from core import request_context
-from core.errors import StoreError
 from objects.access.requester import Requester
 from objects.access_logs.records import Record
 from objects.metadata.found import Found
 from objects.services.access_logs import delivery
 from objects.store import Store
 from objects.values.client import Client
+from objstore_core.base import request_context
+from objstore_core.base.errors import StoreError
 
 _AUTH_TYPES = {"REST-HEADER": "AuthHeader", "REST-QUERY-STRING": "QueryString", "POST": "HtmlForm"}
 _SIGNATURES = {"AWS": "SigV2", "AWS4-HMAC-SHA256": "SigV4"}

@@ -9,14 +9,14 @@ from buckets.configuration.access import ENFORCED, BucketPolicy
 from buckets.configuration.access_logging import BucketLogging
 from buckets.configuration.acl import LOG_DELIVERY
 from buckets.values import BucketView
-from core.errors import AccessDenied, InvalidTargetBucketForLogging, NoSuchBucket
-from core.names import check_bucket_name
 from objects.access import authorization, service_principals
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition
 from objects.store import Store
-from tenants.principal import SYSTEM
+from objstore_core.base.errors import AccessDenied, InvalidTargetBucketForLogging, NoSuchBucket
+from objstore_core.base.names import check_bucket_name
+from objstore_core.tenants.principal import SYSTEM
 
 SERVICE = "logging.s3.amazonaws.com"
 

@@ -15,19 +15,6 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from tarfile import TarInfo
 
-from core.errors import (
-    InvalidArgument,
-    InvalidRequest,
-    NoSuchBucket,
-    OperationNotImplemented,
-    SlowDown,
-    StorageFull,
-    StoreError,
-)
-from core.io import progress
-from core.io.streams import PIECE, Body, Whole
-from core.io.tar_reader import TarReader
-from core.io.unannounced import Spool
 from objects.access import authorization
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
@@ -39,6 +26,19 @@ from objects.services.versions import write
 from objects.store import Store
 from objects.values.draft import Draft
 from objects.values.validation import STORED_HEADERS, check_object
+from objstore_core.base.errors import (
+    InvalidArgument,
+    InvalidRequest,
+    NoSuchBucket,
+    OperationNotImplemented,
+    SlowDown,
+    StorageFull,
+    StoreError,
+)
+from objstore_core.base.io import progress
+from objstore_core.base.io.streams import PIECE, Body, Whole
+from objstore_core.base.io.tar_reader import TarReader
+from objstore_core.base.io.unannounced import Spool
 
 MAX_ENTRIES = 100_000
 # Archives that one process holds in temporary files.

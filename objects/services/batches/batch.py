@@ -14,8 +14,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from core.errors import InvalidArgument, InvalidRequest, PreconditionFailed, SlowDown, StoreError
-from core.io import progress
 from objects.access.requester import Requester
 from objects.metadata.commits import Outcome
 from objects.metadata.outcomes import refusal
@@ -25,6 +23,14 @@ from objects.services.batches.batch_log import log_items
 from objects.services.batches.batch_plan import Item, Plan, plan
 from objects.store import Store
 from objects.values import wire
+from objstore_core.base.errors import (
+    InvalidArgument,
+    InvalidRequest,
+    PreconditionFailed,
+    SlowDown,
+    StoreError,
+)
+from objstore_core.base.io import progress
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,6 @@ from contextlib import aclosing
 from dataclasses import asdict
 
 from buckets.configuration.encryption import BucketEncryption
-from core.errors import InvalidRequest, NoSuchBucket, PreconditionFailed
 from objects.access import authorization, copies
 from objects.access.requester import Requester
 from objects.engine import copying, writing
@@ -18,6 +17,7 @@ from objects.services.large_objects.assembly import AssembledBody
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.draft import Draft
+from objstore_core.base.errors import InvalidRequest, NoSuchBucket, PreconditionFailed
 
 
 async def run(

@@ -10,8 +10,14 @@ import msgspec
 from django.db import transaction
 
 from buckets.models import Bucket
-from core import clock, request_context
-from core.errors import (
+from objects import blocking
+from objects.access.authorization import look_up
+from objects.access.requester import Requester
+from objects.services.batches import batch, batch_prefix, emptying
+from objects.services.batches.batch_prefix import PrefixOperation
+from objects.values.client import ClientInfo
+from objstore_core.base import clock, request_context
+from objstore_core.base.errors import (
     AccessDenied,
     InternalError,
     InvalidArgument,
@@ -19,18 +25,12 @@ from core.errors import (
     NoSuchEntity,
     StoreError,
 )
-from core.names import new_id
-from jobs import control
-from jobs.catalogue import BATCH
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, LEASED, READY, Job, JobDone
-from objects import blocking
-from objects.access.authorization import look_up
-from objects.access.requester import Requester
-from objects.services.batches import batch, batch_prefix, emptying
-from objects.services.batches.batch_prefix import PrefixOperation
-from objects.values.client import ClientInfo
-from objstore_django import statements, trail
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements, trail
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import BATCH
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, LEASED, READY, Job, JobDone
 
 MAX_UNFINISHED_JOBS = 100
 MAX_REPORTED_ERRORS = 100

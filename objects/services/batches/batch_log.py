@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from core.errors import StoreError
 from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
 from objects.services.access_logs import recording
 from objects.services.batches.batch_plan import Item
 from objects.store import Store
+from objstore_core.base.errors import StoreError
 
 
 async def log_items(

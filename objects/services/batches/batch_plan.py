@@ -9,16 +9,6 @@ from uuid import UUID
 from buckets.configuration.acl import Acl
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
-from core.errors import (
-    AccessDenied,
-    InvalidArgument,
-    InvalidRequest,
-    NoSuchBucket,
-    NoSuchVersion,
-    PreconditionFailed,
-    StoreError,
-)
-from core.names import check_key, new_id
 from objects.access import authorization, copies, grantee_emails
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
 from objects.access.parameters import Parameters
@@ -34,6 +24,16 @@ from objects.store import Store
 from objects.values import swift_headers, wire
 from objects.values.draft import Conditions, Draft
 from objects.values.envelope import SSE_C, EncryptionRequest
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidArgument,
+    InvalidRequest,
+    NoSuchBucket,
+    NoSuchVersion,
+    PreconditionFailed,
+    StoreError,
+)
+from objstore_core.base.names import check_key, new_id
 
 OPERATIONS = ("delete", "copy", "move", "restore")
 

@@ -6,8 +6,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from core.db.pools import LISTING
-from core.errors import AccessDenied, InvalidArgument, NoSuchBucket, NoSuchVersion
 from objects.access.authorization import look_up
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
@@ -21,6 +19,8 @@ from objects.services.batches.batch_plan import Item
 from objects.services.listings import history
 from objects.store import Store
 from objects.values import wire
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import AccessDenied, InvalidArgument, NoSuchBucket, NoSuchVersion
 
 _CURRENT = """
 SELECT key, -rank, id FROM version

@@ -8,9 +8,6 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from buckets.values import BucketView
-from core.db.pools import LISTING
-from core.errors import AccessDenied, InvalidRequest, NoSuchUpload, PreconditionFailed, StoreError
-from core.names import made_at
 from objects.access import authorization
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
@@ -22,6 +19,15 @@ from objects.services.versions import delete
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import Conditions
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidRequest,
+    NoSuchUpload,
+    PreconditionFailed,
+    StoreError,
+)
+from objstore_core.base.names import made_at
 
 OPERATION = "empty"
 

@@ -6,7 +6,6 @@ from time import monotonic
 
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.values import BucketView
-from core.errors import InvalidBucketState, SlowDown, StoreError
 from objects.access import authorization
 from objects.access.parameters import DEFAULT_LIMIT
 from objects.access.requester import Requester
@@ -14,6 +13,7 @@ from objects.engine.paging import versions_of
 from objects.services import buckets
 from objects.services.versions import delete
 from objects.store import Store
+from objstore_core.base.errors import InvalidBucketState, SlowDown, StoreError
 
 # Clients give up on a silent request after a minute, and repeat one that gets a 503.
 MAX_DURATION_S = 45

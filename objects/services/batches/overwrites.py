@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 
-from core.db.pools import LISTING
-from core.errors import PreconditionFailed
 from objects.metadata.found import Question
 from objects.store import Store
 from objects.values.draft import Conditions
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import PreconditionFailed
 
 TAKEN = "An object with this name exists at the destination, and was not replaced."
 _WRITTEN_SINCE = "SELECT 1 FROM version WHERE id = %s AND -rank >= %s"

@@ -15,8 +15,6 @@ from django.db.models.functions import Coalesce
 from buckets import containers, directory
 from buckets.configuration.container import ContainerMetadata
 from buckets.models import BucketDocument
-from core.db.pools import MISC
-from core.errors import AccessDenied
 from objects.access import authorization
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
@@ -24,8 +22,10 @@ from objects.metadata.found import Found
 from objects.services import other_cells
 from objects.services.reports import usage
 from objects.store import Store
-from tenants import audit
-from tenants.models import Tenant
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import Tenant
 
 _TENANT = """
     SELECT id FROM tenant WHERE account_id = %(name)s OR name = %(name)s

@@ -16,14 +16,6 @@ from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.models import ENABLED, BucketDocument
 from buckets.values import BucketView
-from core.errors import (
-    AccessDenied,
-    BucketAlreadyExists,
-    BucketAlreadyOwnedByYou,
-    NoSuchBucket,
-    OperationAborted,
-)
-from core.names import RESERVED_BUCKETS, is_bucket_name
 from objects.access import authorization
 from objects.access.listings import authorize_listing
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -38,7 +30,15 @@ from objects.services import other_cells
 from objects.services.reports import usage
 from objects.store import Store
 from objects.values.segment_containers import SEGMENTS_SUFFIXES
-from tenants import audit
+from objstore_core.base.errors import (
+    AccessDenied,
+    BucketAlreadyExists,
+    BucketAlreadyOwnedByYou,
+    NoSuchBucket,
+    OperationAborted,
+)
+from objstore_core.base.names import RESERVED_BUCKETS, is_bucket_name
+from objstore_core.tenants import audit
 
 _ATTEMPTS = 3
 _CORS_PREFIX = "access-control-"

@@ -12,19 +12,6 @@ from uuid import UUID
 
 import msgspec
 
-from core.errors import (
-    AccessDenied,
-    BadDigest,
-    InvalidArgument,
-    InvalidRange,
-    InvalidSegments,
-    NoSuchBucket,
-    NoSuchKey,
-    StoreError,
-)
-from core.io import progress
-from core.io.streams import Whole
-from core.ranges import parse_range
 from objects.access import authorization
 from objects.access.absence import authorize_existing
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -41,6 +28,19 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.draft import Draft, Written
 from objects.values.swift_headers import StaticSummary
+from objstore_core.base.errors import (
+    AccessDenied,
+    BadDigest,
+    InvalidArgument,
+    InvalidRange,
+    InvalidSegments,
+    NoSuchBucket,
+    NoSuchKey,
+    StoreError,
+)
+from objstore_core.base.io import progress
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.ranges import parse_range
 
 MAX_OBJECT_BYTES = 50 << 40
 MAX_DELETED_SEGMENTS = 10_000

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from core import clock
-from core.errors import AccessDenied, ConditionalRequestConflict, NoSuchKey, StoreError
-from core.names import check_key
 from objects.access import authorization
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
@@ -20,6 +17,14 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.draft import Conditions, Draft
 from objects.values.lock_state import Lock
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    AccessDenied,
+    ConditionalRequestConflict,
+    NoSuchKey,
+    StoreError,
+)
+from objstore_core.base.names import check_key
 
 _ATTEMPTS = 5
 # Swift has no way to send these again.

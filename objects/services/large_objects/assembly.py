@@ -12,9 +12,6 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from typing import Protocol
 
-from core.errors import NoSuchBucket, NoSuchKey, SegmentUnavailable
-from core.io.streams import PIECE
-from core.ranges import ByteRange
 from objects.access.absence import Existing
 from objects.access.requester import Requester
 from objects.engine import reading
@@ -27,6 +24,9 @@ from objects.services.large_objects.segments import Segment
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, StaticSummary
+from objstore_core.base.errors import NoSuchBucket, NoSuchKey, SegmentUnavailable
+from objstore_core.base.io.streams import PIECE
+from objstore_core.base.ranges import ByteRange
 
 Piece = bytes | bytearray | memoryview
 

@@ -5,9 +5,6 @@ from __future__ import annotations
 from contextlib import suppress
 from uuid import UUID
 
-from core.db.pools import MISC
-from core.errors import AccessDenied, NoSuchBucket, NoSuchKey, NoSuchVersion, SegmentUnavailable
-from core.io import progress
 from objects.access import authorization
 from objects.access.absence import Existing, authorize_existing, existing
 from objects.access.parameters import Parameters
@@ -18,6 +15,15 @@ from objects.services.large_objects.segments import Segment
 from objects.store import Store
 from objects.values import wire
 from objects.values.swift_headers import ETAG_SUFFIX, StaticSummary
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import (
+    AccessDenied,
+    NoSuchBucket,
+    NoSuchKey,
+    NoSuchVersion,
+    SegmentUnavailable,
+)
+from objstore_core.base.io import progress
 
 _EARLIER = """
     SELECT id, is_null FROM version

@@ -7,12 +7,12 @@ from datetime import datetime
 from typing import Any
 
 from buckets.values import BucketView
-from core.db.pools import LISTING
-from core.errors import AccessDenied, NoSuchBucket, SegmentUnavailable
 from objects.access.requester import Requester
 from objects.services.large_objects import segments
 from objects.store import Store
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, StaticSummary
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import AccessDenied, NoSuchBucket, SegmentUnavailable
 
 # Past so many segments for one page, its other dynamic manifests keep their own size.
 MAX_SEGMENTS_PER_PAGE = 100_000

@@ -7,8 +7,6 @@ from datetime import timedelta
 
 from buckets.configuration.object_lock import COMPLIANCE, DefaultRetention
 from buckets.values import BucketView
-from core import clock
-from core.errors import InvalidRequest, NoSuchBucket
 from objects.access.absence import Existing
 from objects.access.requester import system
 from objects.metadata.found import Found, Question
@@ -18,6 +16,8 @@ from objects.services.large_objects.segments import Segment
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.lock_state import Lock
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidRequest, NoSuchBucket
 
 # Segments are written before their manifest, so the same default retention ends earlier for them.
 UPLOAD_TIME = timedelta(days=7)

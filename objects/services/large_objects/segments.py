@@ -10,8 +10,6 @@ from uuid import UUID
 
 import msgspec
 
-from core.errors import NoSuchBucket, SegmentUnavailable
-from core.ranges import ByteRange
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.engine import containers
@@ -19,6 +17,8 @@ from objects.engine.containers import ListedObject, ListQuery
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.swift_headers import StaticSummary
+from objstore_core.base.errors import NoSuchBucket, SegmentUnavailable
+from objstore_core.base.ranges import ByteRange
 
 MAX_STATIC_SEGMENTS = 1000
 MAX_DYNAMIC_SEGMENTS = 10_000

@@ -9,7 +9,7 @@ from typing import Literal
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
 from buckets.storage_classes import BUILT_IN, Classes
-from core.config import config
+from objstore_core.base.config import config
 
 Kind = Literal[
     "expire",

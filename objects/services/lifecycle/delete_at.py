@@ -7,12 +7,12 @@ from dataclasses import replace
 import orjson
 from django.db import transaction
 
-from core import request_context
-from core.names import new_id
-from core.observability import metrics
 from objects.maintenance.indexes import EXPIRING
 from objects.services.lifecycle.expiry import BATCH_KEYS, COMMIT, PLAN_PROBES
-from objstore_django import statements
+from objstore_core.base import request_context
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
 
 # A position is a time and a version id. Times have ten digits, so they sort as text.
 START = ("", "00000000-0000-0000-0000-000000000000")

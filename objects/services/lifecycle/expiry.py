@@ -9,14 +9,14 @@ import orjson
 from django.db import transaction
 
 from buckets.values import BucketView
-from core import request_context
-from core.errors import StaleRevision
-from core.names import new_id
-from core.observability import metrics
 from objects.services.lifecycle.actions import Action
 from objects.services.lifecycle.selection import Due, still_due
 from objects.services.lifecycle.transitions import move_bodies
-from objstore_django import statements
+from objstore_core.base import request_context
+from objstore_core.base.errors import StaleRevision
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
 
 # Keys locked by one transaction. An upload can have 10,000 parts, so each has its own.
 BATCH_KEYS = 256

@@ -7,14 +7,14 @@ from datetime import UTC, datetime
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.values import BucketView
-from core import clock
-from core.errors import InvalidArgument
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.services.lifecycle.actions import plan
 from objects.services.lifecycle.selection import pages
 from objects.store import Store
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers import statements
 
 TIME_LIMIT_S = 10.0
 MAX_OBJECTS = 1_000_000

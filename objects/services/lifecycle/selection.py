@@ -19,7 +19,7 @@ from django.db import transaction
 from objects.engine.paging import bounds
 from objects.maintenance.indexes import BY_AGE, DAY, SINCE, STATE
 from objects.services.lifecycle.actions import Action
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 # Rows examined per page, whether due or not.
 PAGE_ROWS = 2048

@@ -8,9 +8,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from core.db.pools import LISTING
-from core.errors import InvalidArgument, NoSuchBucket
-from core.names import check_key
 from objects.access import authorization
 from objects.access.parameters import DEFAULT_LIMIT, Parameters
 from objects.access.requester import Requester
@@ -18,6 +15,9 @@ from objects.metadata.found import Found, VersionView
 from objects.services.listings.search import COLUMNS
 from objects.store import Store
 from objects.values import wire
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import InvalidArgument, NoSuchBucket
+from objstore_core.base.names import check_key
 
 # A key and a version id, or None for its current version.
 Name = tuple[str, str | None]

@@ -8,9 +8,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.db.pools import LISTING
-from core.errors import InvalidBucketState, NoSuchKey
-from core.names import check_key
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.engine import paging
@@ -18,6 +15,9 @@ from objects.metadata.found import BucketView
 from objects.services.large_objects.listed import show_assembled
 from objects.store import Store
 from objects.values import wire
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import InvalidBucketState, NoSuchKey
+from objstore_core.base.names import check_key
 
 LIST_VERSIONS = "ListObjectVersions"
 MAX_EXAMINED_KEYS = 10_000

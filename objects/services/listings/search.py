@@ -14,8 +14,6 @@ from uuid import UUID
 
 from psycopg.errors import QueryCanceled
 
-from core.db.pools import LISTING
-from core.errors import DeadlineExceeded
 from objects.access.authorization import allows
 from objects.access.listings import authorize_listing
 from objects.access.parameters import NO_PARAMETERS
@@ -24,6 +22,8 @@ from objects.engine import paging
 from objects.metadata.found import Found, VersionView
 from objects.services.listings.search_query import Filter, Query, filters
 from objects.store import Store
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import DeadlineExceeded
 
 MAX_CANDIDATES = 5000
 MAX_SCANNED_KEYS = 50_000

@@ -12,9 +12,15 @@ from itertools import pairwise
 from typing import Protocol
 from uuid import UUID
 
-from core.errors import BadDigest, EntityTooLarge, EntityTooSmall, InvalidPart, InvalidPartOrder
-from core.hashing import checksums
 from objects.metadata.queries import Part, Upload
+from objstore_core.base.errors import (
+    BadDigest,
+    EntityTooLarge,
+    EntityTooSmall,
+    InvalidPart,
+    InvalidPartOrder,
+)
+from objstore_core.base.hashing import checksums
 
 MAX_OBJECT_BYTES = 5 << 40
 

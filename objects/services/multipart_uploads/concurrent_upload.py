@@ -10,9 +10,6 @@ import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 
-from core.db.pools import MISC
-from core.errors import InvalidArgument, InvalidPart, NoSuchUpload
-from core.io.streams import Body
 from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
 from objects.metadata import queries
@@ -22,6 +19,9 @@ from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import Draft, Written
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import InvalidArgument, InvalidPart, NoSuchUpload
+from objstore_core.base.io.streams import Body
 
 MAX_PARTS = 10_000
 MAX_URLS = 1000

@@ -18,10 +18,6 @@ from typing import Any
 from uuid import UUID
 
 from buckets.values import BucketView
-from core import clock, failpoints
-from core.errors import InvalidRequest, NoSuchUpload, SlowDown
-from core.io.streams import Body
-from core.names import new_id
 from objects.access import authorization
 from objects.access.ownership import owner_of_new, writer_of
 from objects.access.parameters import Parameters
@@ -54,6 +50,10 @@ from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
 from objects.values.staged import STAGED_HEADER
 from objects.values.validation import check_object, check_size
+from objstore_core.base import clock, failpoints
+from objstore_core.base.errors import InvalidRequest, NoSuchUpload, SlowDown
+from objstore_core.base.io.streams import Body
+from objstore_core.base.names import new_id
 
 COMPLETING = failpoints.declare(
     "complete.before_commit",

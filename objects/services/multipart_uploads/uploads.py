@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from core.db.pools import LISTING
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
@@ -17,6 +16,7 @@ from objects.metadata.found import BucketView
 from objects.metadata.queries import Part, Upload
 from objects.store import Store
 from objects.values import wire
+from objstore_core.base.db.pools import LISTING
 
 _UPLOADS = "SELECT * FROM list_uploads(%s, %s, %s, %s, %s, %s, %s)"
 

@@ -14,10 +14,10 @@ from django.conf import settings
 from django.utils.module_loading import import_string
 
 from buckets.models import FAST, STRICT, Bucket
-from core.config import config
-from core.observability import metrics
-from core.wording import counted
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster import default_policy, survey
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.members import Members, Mode, Problem

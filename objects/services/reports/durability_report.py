@@ -7,10 +7,10 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from uuid import UUID
 
-from jobs.catalogue import SCRUB
-from jobs.models import Job
 from objects.values.wire import shown
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import SCRUB
+from objstore_core.jobs.models import Job
 from storage_nodes.cluster import exposure
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.maintenance import checks, layouts

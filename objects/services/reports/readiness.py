@@ -13,15 +13,15 @@ from time import monotonic
 import psycopg
 from redis.exceptions import RedisError
 
-from core import namespace
-from core.errors import ConfigurationError, StoreError
-from core.settings.redis_url import RedisAddress
-from core.wording import counted
 from objects.store import Store
+from objstore_core.base import namespace
+from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_core.base.wording import counted
+from objstore_core.tenants.keyring import keyring
 from storage_nodes.cluster import default_policy
 from storage_nodes.cluster.inventory import count_active
 from storage_nodes.policy import policy
-from tenants.keyring import keyring
 
 _REMEMBER_S = 1.0
 _ANSWER_WITHIN_S = 5.0

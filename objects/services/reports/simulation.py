@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from buckets.configuration.access import BucketPolicy
 from buckets.values import BucketView
-from core.errors import AccessDenied, InvalidArgument
 from objects import blocking
 from objects.access import authorization
 from objects.access.evaluator import evaluate
@@ -16,13 +15,14 @@ from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.values.client import Client
-from tenants.administration import denials, drafts
-from tenants.callers import caller_for
-from tenants.models import AccountUser, Role
-from tenants.policy.statements import Decision
-from tenants.policy.vocabulary import ACTIONS, normalize_key
-from tenants.principal import SYSTEM
-from tenants.roles import Identity
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.tenants.administration import denials, drafts
+from objstore_core.tenants.callers import caller_for
+from objstore_core.tenants.models import AccountUser, Role
+from objstore_core.tenants.policy.statements import Decision
+from objstore_core.tenants.policy.vocabulary import ACTIONS, normalize_key
+from objstore_core.tenants.principal import SYSTEM
+from objstore_core.tenants.roles import Identity
 
 _ACTIONS = {action.lower().removeprefix("s3:"): action for action in ACTIONS}
 

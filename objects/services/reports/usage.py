@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from buckets.directory import IS_AT_HOME
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 # One statement, so a concurrent fold is counted exactly once.
 _TOTALS = """

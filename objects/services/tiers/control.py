@@ -14,7 +14,12 @@ from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.models import AccessLevel, BucketDocument, StorageClass
 from buckets.storage_classes import BUILT_IN, CLASS_NAME, STANDARD
-from core.errors import (
+from objects.maintenance.indexes import BY_AGE, MOVING, STATE
+from objects.models import RemoteCopy
+from objects.services.tiers import relocation
+from objects.tiers import options as backend_options
+from objects.tiers import remote
+from objstore_core.base.errors import (
     DeleteConflict,
     EntityAlreadyExists,
     InvalidArgument,
@@ -22,22 +27,17 @@ from core.errors import (
     OperationAborted,
     TierUnavailable,
 )
-from core.io import bridge
-from core.names import check_bucket_name
-from jobs.catalogue import REENCODE, SCRUB_REMOTE
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from objects.maintenance.indexes import BY_AGE, MOVING, STATE
-from objects.models import RemoteCopy
-from objects.services.tiers import relocation
-from objects.tiers import options as backend_options
-from objects.tiers import remote
-from objstore_django import statements
-from objstore_django.dependents import Dependent
+from objstore_core.base.io import bridge
+from objstore_core.base.names import check_bucket_name
+from objstore_core.django_helpers import statements
+from objstore_core.django_helpers.dependents import Dependent
+from objstore_core.jobs.catalogue import REENCODE, SCRUB_REMOTE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import Tenant
 from storage_nodes.cluster import groups
 from storage_nodes.policy import policy
-from tenants import audit
-from tenants.models import Tenant
 
 MAX_CLASSES = 50
 MAX_COLDNESS = 10_000

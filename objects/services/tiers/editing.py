@@ -7,10 +7,10 @@ from contextlib import suppress
 from typing import Any
 
 from buckets.models import StorageClass
-from core.errors import BadFormat, InvalidArgument
 from objects.models import RemoteCopy
 from objects.tiers import options, remote
 from objects.tiers.probe import StorageProbe
+from objstore_core.base.errors import BadFormat, InvalidArgument
 
 
 def describe(row: StorageClass) -> dict[str, Any]:

@@ -15,9 +15,6 @@ from buckets.access_levels import ARCHIVE_TIERS, FREQUENT, INTELLIGENT_TIERING, 
 from buckets.models import StorageClass
 from buckets.storage_classes import STANDARD
 from buckets.values import BucketView
-from core import clock
-from core.errors import PreconditionFailed
-from jobs.catalogue import REENCODE, RESTORE, TRANSITION, Family
 from objects.engine.writing import commit_taken
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row
@@ -30,6 +27,9 @@ from objects.tiers.registered import checked_tier
 from objects.tiers.stream import StoredRange
 from objects.values.draft import Draft
 from objects.values.tier_state import Placement, Tiering
+from objstore_core.base import clock
+from objstore_core.base.errors import PreconditionFailed
+from objstore_core.jobs.catalogue import REENCODE, RESTORE, TRANSITION, Family
 
 # The most that one step writes to the drives, in blobs. From a slow tier it takes fewer.
 STEP_CHUNKS = 8

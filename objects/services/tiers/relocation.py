@@ -14,12 +14,12 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from buckets.models import StorageClass
-from core.errors import BadFormat, OperationAborted, TierUnavailable
-from core.io import bridge
 from objects.models import RemoteCopy
 from objects.services.tiers import upkeep
 from objects.tiers import copies, remote
-from objstore_django import statements
+from objstore_core.base.errors import BadFormat, OperationAborted, TierUnavailable
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
 
 # Blobs that are read in full. Of all others, the presence and the length are checked.
 SAMPLE_BLOBS = 8

@@ -8,12 +8,12 @@ from uuid import UUID
 
 from django.db.models import Count, QuerySet
 
-from core.observability import metrics
-from jobs.catalogue import RESTORE, TRANSITION
 from objects.models import RemoteCopy, Transfer, Version
 from objects.services.tiers import upkeep
 from objects.tiers.registered import remote_names
 from objects.values import wire
+from objstore_core.base.observability import metrics
+from objstore_core.jobs.catalogue import RESTORE, TRANSITION
 
 # Gauges stop counting here, since the dispatcher measures them every few seconds.
 _MAX_COUNTED = 10_000

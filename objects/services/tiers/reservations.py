@@ -5,15 +5,15 @@ from __future__ import annotations
 from django.db import transaction
 
 from buckets.models import Bucket
-from core.errors import InvalidArgument, NoSuchEntity, OperationAborted
-from core.version import GROUP_RESERVATIONS
 from objects.services.tiers.control import invalidate_buckets
-from objstore_django import statements
+from objstore_core.base.errors import InvalidArgument, NoSuchEntity, OperationAborted
+from objstore_core.base.version import GROUP_RESERVATIONS
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import Tenant
 from storage_nodes.cluster import default_policy, groups, upgrades
 from storage_nodes.models import GroupReservation
 from storage_nodes.policy import DEFAULT_GROUP, group_name, policy
-from tenants import audit
-from tenants.models import Tenant
 
 # Segments of the group's policies, and others that rebalancing has yet to move off its drives.
 _FOREIGN_DATA = """

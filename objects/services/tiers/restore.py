@@ -4,13 +4,6 @@ from __future__ import annotations
 
 from buckets.access_levels import FREQUENT
 from buckets.storage_classes import STANDARD
-from core.errors import (
-    InvalidArgument,
-    InvalidObjectState,
-    NoSuchKey,
-    RestoreAlreadyInProgress,
-    SlowDown,
-)
 from objects.access.absence import Existing, authorize_existing
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -20,6 +13,13 @@ from objects.services.tiers.access import queueing
 from objects.store import Store
 from objects.tiers import last_read
 from objects.values.tier_state import Placement
+from objstore_core.base.errors import (
+    InvalidArgument,
+    InvalidObjectState,
+    NoSuchKey,
+    RestoreAlreadyInProgress,
+    SlowDown,
+)
 
 MAX_DAYS = 36_500
 # Clients restore these before reading, so that succeeds even where they are only labels.

@@ -14,11 +14,6 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Coalesce, Now
 
-from core.config import config
-from core.db.pools import MISC
-from core.observability import metrics
-from jobs.catalogue import SCRUB_REMOTE
-from jobs.enqueue import enqueue
 from objects.metadata.found import Found, Question
 from objects.models import RemoteCopy, Version
 from objects.services.tiers import moves
@@ -27,7 +22,12 @@ from objects.tiers import copies
 from objects.tiers.registered import open_tier, remote_names
 from objects.values import wire
 from objects.values.tier_state import Tiering
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import SCRUB_REMOTE
+from objstore_core.jobs.enqueue import enqueue
 
 log = logging.getLogger(__name__)
 

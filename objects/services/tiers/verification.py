@@ -6,14 +6,14 @@ import time
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from core import clock
-from core.errors import TierUnavailable
-from core.wording import counted
 from objects import blocking
 from objects.models import RemoteCopy
 from objects.services.tiers import report, upkeep
 from objects.tiers import copies
 from objects.tiers.registered import checked_tier
+from objstore_core.base import clock
+from objstore_core.base.errors import TierUnavailable
+from objstore_core.base.wording import counted
 from storage_nodes.cluster.status_text import size_text
 
 _MAX_LISTED = 1000

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from buckets.configuration.acl import Acl
 from buckets.grantees import AclDescription, describe_acl
-from core.errors import AccessDenied
 from objects.access import authorization
 from objects.access.absence import Existing, authorize_existing
 from objects.access.ownership import effective_acl, foreign_owner
@@ -12,6 +11,7 @@ from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.engine.amending import amend
 from objects.store import Store
+from objstore_core.base.errors import AccessDenied
 
 
 async def get(

@@ -6,9 +6,6 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from core import failpoints
-from core.errors import InternalError, NoSuchBucket, StoreError
-from core.names import check_key, new_id
 from objects.access import authorization
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -19,6 +16,9 @@ from objects.services.access_logs import recording
 from objects.store import Store
 from objects.values import wire
 from objects.values.draft import UNCONDITIONAL, Conditions
+from objstore_core.base import failpoints
+from objstore_core.base.errors import InternalError, NoSuchBucket, StoreError
+from objstore_core.base.names import check_key, new_id
 
 COMMITTED = failpoints.declare(
     "delete.committed", point="C8", doc="A delete is committed, its client has not been told."

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from core.errors import InvalidRequest
 from objects.access import authorization
 from objects.access.absence import Existing, existing
 from objects.access.parameters import Parameters
@@ -13,7 +12,8 @@ from objects.metadata.found import Found
 from objects.services.large_objects import locks
 from objects.store import Store
 from objects.values.lock_state import Lock
-from tenants import audit
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.tenants import audit
 
 
 async def get_retention(

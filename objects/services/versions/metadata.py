@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from core.errors import ConditionalRequestConflict, InvalidArgument, PreconditionFailed
 from objects.access import authorization
 from objects.access.absence import authorize_existing
 from objects.access.parameters import Parameters
@@ -20,6 +19,11 @@ from objects.values import swift_headers
 from objects.values.draft import Draft
 from objects.values.lock_state import Lock
 from objects.values.validation import STORED_HEADERS
+from objstore_core.base.errors import (
+    ConditionalRequestConflict,
+    InvalidArgument,
+    PreconditionFailed,
+)
 
 _ATTEMPTS = 5
 

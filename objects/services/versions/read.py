@@ -6,8 +6,6 @@ from uuid import UUID
 
 from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.values import BucketView
-from core.errors import AccessDenied, NoSuchKey
-from core.ranges import ByteRange
 from objects.access import authorization
 from objects.access.absence import Existing, authorize_existing, existing
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -26,6 +24,8 @@ from objects.values.envelope import SSE_C
 from objects.values.expiration import HEADER as EXPIRATION
 from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
+from objstore_core.base.errors import AccessDenied, NoSuchKey
+from objstore_core.base.ranges import ByteRange
 
 _READS = ("GetObject", "SelectObjectContent")
 _EVENTS = {

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from core.errors import InternalError
-from core.io.progress import StallWatchdog
-from core.ranges import ByteRange
 from objects.access.requester import Requester
+from objects.select.request import SelectRequest
+from objects.select.running import RunningQuery
 from objects.services.versions import read
 from objects.store import Store
-from objstore_select.request import SelectRequest
-from objstore_select.running import RunningQuery
+from objstore_core.base.errors import InternalError
+from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.ranges import ByteRange
 
 
 async def start(

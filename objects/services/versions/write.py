@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from core.io.streams import Body
 from objects.access import authorization
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -13,6 +12,7 @@ from objects.engine import writing
 from objects.store import Store
 from objects.values.draft import Draft, Written
 from objects.values.validation import check_object
+from objstore_core.base.io.streams import Body
 
 
 async def put(

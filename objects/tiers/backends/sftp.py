@@ -15,7 +15,7 @@ from django.core.files.base import File
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 from storages.backends.sftpstorage import SFTPStorage
 
-from core.io import deadline
+from objstore_core.base.io import deadline
 
 _CONNECT_TIMEOUT_S = 10
 # For each server. By default, OpenSSH drops connections while ten others have not logged in yet.

@@ -11,11 +11,11 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
 
-from core.errors import AccountProblem
-from dashboard.access_forms import ApiForm
-from objstore_django.admin_base import StoreAdmin
-from rest.in_process import Api
-from tenants.roles import Identity
+from objstore_api.dashboard.access_forms import ApiForm
+from objstore_api.rest.in_process import Api
+from objstore_core.base.errors import AccountProblem
+from objstore_core.django_helpers.admin_base import StoreAdmin
+from objstore_core.tenants.roles import Identity
 
 
 def api_for(request: Any, tenant: str | None = None) -> Api:

@@ -12,12 +12,12 @@ from buckets.configuration.acl import CANNED
 from buckets.configuration.encryption import ALGORITHMS
 from buckets.configuration.object_lock import MODES
 from buckets.models import FAST, STRICT
-from core.errors import NoSuchConfiguration
-from core.names import check_bucket_name
-from dashboard.access_forms import ApiForm, JsonField
-from dashboard.pages.buckets.publishing import RULES_HELP
-from rest.in_process import Api
-from tenants.models import Tenant
+from objstore_api.dashboard.access_forms import ApiForm, JsonField
+from objstore_api.dashboard.pages.buckets.publishing import RULES_HELP
+from objstore_api.rest.in_process import Api
+from objstore_core.base.errors import NoSuchConfiguration
+from objstore_core.base.names import check_bucket_name
+from objstore_core.tenants.models import Tenant
 
 _CANNED = [(name, name) for name in CANNED]
 

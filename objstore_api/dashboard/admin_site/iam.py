@@ -8,12 +8,12 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 
-from dashboard import iam_forms
-from dashboard.access_forms import ApiForm
-from dashboard.admin_site.base import ServiceAdmin, api_for
-from dashboard.views import EXPECTED_ERRORS, describe_error
-from objstore_django.admin_base import ReadOnlyAdmin
-from tenants.iam.models import (
+from objstore_api.dashboard import iam_forms
+from objstore_api.dashboard.access_forms import ApiForm
+from objstore_api.dashboard.admin_site.base import ServiceAdmin, api_for
+from objstore_api.dashboard.views import EXPECTED_ERRORS, describe_error
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
+from objstore_core.tenants.iam.models import (
     IamGroup,
     IamRole,
     IamSession,

@@ -10,9 +10,9 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html
 
-from dashboard.admin_site.base import ServiceAdmin, api_for
-from dashboard.limit_forms import LimitsForm, summary
-from tenants import limits
+from objstore_api.dashboard.admin_site.base import ServiceAdmin, api_for
+from objstore_api.dashboard.limit_forms import LimitsForm, summary
+from objstore_core.tenants import limits
 
 
 class LimitsAdmin(ServiceAdmin):

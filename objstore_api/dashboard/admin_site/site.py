@@ -19,21 +19,21 @@ from django.utils.html import format_html
 
 from buckets import admin as buckets
 from buckets.models import Bucket
-from dashboard import access_forms
-from dashboard.admin_site.base import ServiceAdmin, api_for
-from dashboard.admin_site.bucket_forms import PARTS, NewBucketForm
-from dashboard.admin_site.limits import LimitsAdmin
-from dashboard.pages.kms import NewKmsKeyForm
-from dashboard.pages.login import AdminLoginForm
-from dashboard.templatetags import ui
-from dashboard.views import EXPECTED_ERRORS, describe_error
-from kms import admin as kms
-from kms.models import KmsKey
 from objects import admin as objects
 from objects.models import Version
 from objects.services.reports import usage
-from tenants import admin as tenants
-from tenants.models import AccessKey, AccountUser, ApiToken, ConsoleAccount, Tenant
+from objstore_api.dashboard import access_forms
+from objstore_api.dashboard.admin_site.base import ServiceAdmin, api_for
+from objstore_api.dashboard.admin_site.bucket_forms import PARTS, NewBucketForm
+from objstore_api.dashboard.admin_site.limits import LimitsAdmin
+from objstore_api.dashboard.pages.kms import NewKmsKeyForm
+from objstore_api.dashboard.pages.login import AdminLoginForm
+from objstore_api.dashboard.templatetags import ui
+from objstore_api.dashboard.views import EXPECTED_ERRORS, describe_error
+from objstore_core.kms import admin as kms
+from objstore_core.kms.models import KmsKey
+from objstore_core.tenants import admin as tenants
+from objstore_core.tenants.models import AccessKey, AccountUser, ApiToken, ConsoleAccount, Tenant
 
 MAX_RESTORED = 100
 

@@ -8,7 +8,7 @@ from django.http import HttpRequest
 
 from buckets.models import StorageClass
 from objects.services.tiers import control
-from objstore_django.admin_base import ReadOnlyAdmin, actor
+from objstore_core.django_helpers.admin_base import ReadOnlyAdmin, actor
 
 
 @admin.register(StorageClass)

@@ -9,17 +9,17 @@ from typing import Any
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import InvalidArgument
-from dashboard import access_forms as forms
-from dashboard import iam_forms as iam
-from dashboard.form_fields import BucketsField
-from dashboard.pages.policy_tools import findings, tools_context
-from dashboard.router import page
-from dashboard.tabs import Tab, tab_rows
-from dashboard.views import PageView
-from objstore_namespace import membership
-from tenants.models import Role
+from objstore_api.dashboard import access_forms as forms
+from objstore_api.dashboard import iam_forms as iam
+from objstore_api.dashboard.form_fields import BucketsField
+from objstore_api.dashboard.pages.policy_tools import findings, tools_context
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.tabs import Tab, tab_rows
+from objstore_api.dashboard.views import PageView
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.models import Role
+from objstore_features.namespace import membership
 
 PAGE_SIZE = 50
 

@@ -16,14 +16,14 @@ from django.http import HttpRequest, HttpResponse, QueryDict
 from django.http.response import HttpResponseBase
 from django.views import View
 
-from core.errors import AccessDenied, InvalidArgument
-from dashboard.pages import oidc
-from dashboard.pages.login import code_field
-from dashboard.router import page
-from dashboard.views import PageView, errors_into
-from tenants import second_factor
-from tenants.iam import linked_logins
-from tenants.models import Role, SecondFactor
+from objstore_api.dashboard.pages import oidc
+from objstore_api.dashboard.pages.login import code_field
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView, errors_into
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.iam import linked_logins
+from objstore_core.tenants.models import Role, SecondFactor
 
 _PENDING_KEY = "pending_totp_key"
 

@@ -8,14 +8,14 @@ from typing import cast
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from dashboard.access_forms import KeyNameForm, NewAppKeyForm, secrets_of
-from dashboard.form_fields import BucketsField
-from dashboard.pages.access import AccessView
-from dashboard.router import page
-from dashboard.views import errors_into
 from objects.services.client_settings import ClientSettings
-from rest.configuration import Json
-from tenants.models import Role
+from objstore_api.dashboard.access_forms import KeyNameForm, NewAppKeyForm, secrets_of
+from objstore_api.dashboard.form_fields import BucketsField
+from objstore_api.dashboard.pages.access import AccessView
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.tenants.models import Role
 
 
 @page("access/keys/app/", "app_key")

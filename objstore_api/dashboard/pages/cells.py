@@ -5,13 +5,13 @@ from __future__ import annotations
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import InvalidArgument
-from core.wording import counted
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.router import page
-from dashboard.views import PageView
-from objstore_namespace import membership
-from tenants.models import Role
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.wording import counted
+from objstore_core.tenants.models import Role
+from objstore_features.namespace import membership
 
 
 @page("cells/", "cells")

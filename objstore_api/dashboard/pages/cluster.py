@@ -6,14 +6,14 @@ from typing import Any
 
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import InvalidArgument
-from dashboard import attention
-from dashboard.router import page
-from dashboard.views import PageView
-from jobs.catalogue import DRAIN
-from jobs.models import Job
 from objects.services.reports import availability, durability_report
-from objstore_backup import status as backup_status
+from objstore_api.dashboard import attention
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.jobs.catalogue import DRAIN
+from objstore_core.jobs.models import Job
+from objstore_features.backup import status as backup_status
 from storage_nodes.cluster import survey
 from storage_nodes.cluster.status import drive_line
 from storage_nodes.models import DefaultPolicy, Drive, Node

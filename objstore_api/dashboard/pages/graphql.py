@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from django.http import HttpRequest, HttpResponse
 
-from dashboard.router import page
-from dashboard.views import PageView
-from tenants.models import Role
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView
+from objstore_core.tenants.models import Role
 
 
 @page("graphql/", "graphql")

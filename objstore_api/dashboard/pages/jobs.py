@@ -7,12 +7,12 @@ from typing import Any
 
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import InvalidArgument
-from dashboard.router import page
-from dashboard.views import PageView
-from jobs.catalogue import FAMILIES
-from objstore_django import statements
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import FAMILIES
 
 PAGE_SIZE = 25
 STATES = {
@@ -79,7 +79,7 @@ class ScheduleView(_JobsView):
         for one in types:
             one["last_run"], one["outcome"] = last.get(one["name"], (None, None))
             if every_s := one["interval_s"]:
-                # Beat's slots are multiples of the interval (jobs/sql/slots.sql).
+                # Beat's slots are multiples of the interval (objstore_core/jobs/sql/slots.sql).
                 slot = clock.timestamp() // every_s + 1
                 one["next_run"] = datetime.fromtimestamp(slot * every_s, UTC)
         types.sort(key=lambda one: (not one["interval_s"], one["name"]))

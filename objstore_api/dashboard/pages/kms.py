@@ -5,12 +5,12 @@ from __future__ import annotations
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import InvalidArgument
-from dashboard.access_forms import ApiForm
-from dashboard.router import page
-from dashboard.views import PageView
-from kms.providers.base import PROVIDERS
-from tenants.models import Role, Tenant
+from objstore_api.dashboard.access_forms import ApiForm
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.kms.providers.base import PROVIDERS
+from objstore_core.tenants.models import Role, Tenant
 
 
 class NewKmsKeyForm(ApiForm):

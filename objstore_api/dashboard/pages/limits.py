@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from django.http import HttpRequest, HttpResponse
 
-from dashboard.limit_forms import LimitsForm
-from dashboard.pages.access import AccessView
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.router import page
-from tenants.models import Role
+from objstore_api.dashboard.limit_forms import LimitsForm
+from objstore_api.dashboard.pages.access import AccessView
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.router import page
+from objstore_core.tenants.models import Role
 
 
 @page("buckets/<str:bucket>/limits/", "bucket_limits")

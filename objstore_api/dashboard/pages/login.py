@@ -12,9 +12,9 @@ from django.contrib.auth.forms import AuthenticationForm
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views import View
 
-from dashboard.router import page
-from tenants import second_factor
-from tenants.iam import linked_logins
+from objstore_api.dashboard.router import page
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.iam import linked_logins
 
 
 def code_field(**options: Any) -> forms.CharField:

@@ -14,11 +14,11 @@ from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.utils import timezone
 
-from activity.models import FailedRequest
-from core.errors import InvalidArgument
-from dashboard.pages.access import PAGE_SIZE, AccessView
-from dashboard.router import page
-from tenants.models import Role, Tenant
+from objstore_api.dashboard.pages.access import PAGE_SIZE, AccessView
+from objstore_api.dashboard.router import page
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.models import Role, Tenant
+from objstore_features.activity.models import FailedRequest
 
 EXPORT_BATCH = 1000
 

@@ -18,14 +18,14 @@ from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 from django.views import View
 
-from core import clock
-from core.config import config
-from core.errors import AccessDenied, StoreError
-from dashboard.pages.login import code_field
-from dashboard.router import page
-from tenants import second_factor
-from tenants.iam import linked_logins
-from tenants.models import ConsoleAccount, SecondFactor
+from objstore_api.dashboard.pages.login import code_field
+from objstore_api.dashboard.router import page
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import AccessDenied, StoreError
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.iam import linked_logins
+from objstore_core.tenants.models import ConsoleAccount, SecondFactor
 
 # How long the issuer's pages, or typing the second factor, may take.
 PENDING_S = 600
@@ -62,7 +62,7 @@ class _OidcView(View):
     @property
     def flow(self) -> Any:
         # Consoles without OIDC never load its libraries.
-        return importlib.import_module("tenants.iam.oidc_login")
+        return importlib.import_module("objstore_core.tenants.iam.oidc_login")
 
     @property
     def redirect_uri(self) -> str:

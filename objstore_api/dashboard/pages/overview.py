@@ -6,19 +6,19 @@ from typing import Any
 
 from django.http import HttpRequest, HttpResponse
 
-from activity import capacity, traffic
-from activity.recorder import FLUSH_EVERY_S, STEPS_S, WHOLE_STORE
 from buckets import directory
-from core import clock
-from core.errors import InvalidArgument
-from dashboard import attention
-from dashboard.charts import chart_context
-from dashboard.router import page
-from dashboard.templatetags.durations import duration
-from dashboard.templatetags.ui import number, size
-from dashboard.views import PageView
 from objects.services.reports import usage
-from tenants.models import Role
+from objstore_api.dashboard import attention
+from objstore_api.dashboard.charts import chart_context
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.templatetags.durations import duration
+from objstore_api.dashboard.templatetags.ui import number, size
+from objstore_api.dashboard.views import PageView
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.models import Role
+from objstore_features.activity import capacity, traffic
+from objstore_features.activity.recorder import FLUSH_EVERY_S, STEPS_S, WHOLE_STORE
 
 # Seconds per step, and steps.
 RANGES = {"hour": (STEPS_S[0], 60), "day": (STEPS_S[1], 96), "month": (STEPS_S[2], 120)}

@@ -13,17 +13,17 @@ from typing import cast
 from django import forms
 from django.http import HttpRequest, HttpResponse, JsonResponse
 
-from core.errors import AccessDenied, InvalidArgument
-from dashboard import policy_builder
-from dashboard.form_fields import BucketsField, SuggestingInput
-from dashboard.policy_builder import BuilderForm, formatted, parse
-from dashboard.router import page
-from dashboard.views import EXPECTED_ERRORS, PageView, describe_error
 from objects.access.operations import OPERATIONS
-from rest.configuration import Json
-from tenants.iam.limits import INLINE_POLICIES
-from tenants.models import Role
-from tenants.policy.vocabulary import ACTIONS
+from objstore_api.dashboard import policy_builder
+from objstore_api.dashboard.form_fields import BucketsField, SuggestingInput
+from objstore_api.dashboard.policy_builder import BuilderForm, formatted, parse
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import EXPECTED_ERRORS, PageView, describe_error
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.tenants.iam.limits import INLINE_POLICIES
+from objstore_core.tenants.models import Role
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 
 # The inline policy that the builder adds to.
 _BUILT = "access"

@@ -12,16 +12,16 @@ from operator import itemgetter
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from activity import watches
-from activity.models import FailedRequest
-from core.errors import NoSuchEntity
-from core.signing import comparison
-from dashboard import denials
-from dashboard.pages.access import AccessView
-from dashboard.router import page
-from dashboard.views import errors_into
-from objstore_namespace import membership
-from tenants.models import Role
+from objstore_api.dashboard import denials
+from objstore_api.dashboard.pages.access import AccessView
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.base.signing import comparison
+from objstore_core.tenants.models import Role
+from objstore_features.activity import watches
+from objstore_features.activity.models import FailedRequest
+from objstore_features.namespace import membership
 
 _ADVICE = {
     "AccountProblem": "The user or its tenant is suspended.",

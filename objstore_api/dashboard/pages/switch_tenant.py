@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django.http import HttpRequest, HttpResponse
 
-from dashboard.router import page
-from dashboard.views import TENANT_SESSION_KEY, PageView
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import TENANT_SESSION_KEY, PageView
 
 PAGE_SIZE = 50
 

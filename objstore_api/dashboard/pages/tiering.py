@@ -8,10 +8,10 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 
 from buckets.access_levels import DEFAULT_DAYS, FREQUENT, level_name
-from dashboard.router import page
-from dashboard.views import PageView, errors_into
 from objects.services.tiers.access.preview import MAX_IN_DAYS
 from objects.tiers.registered import remote_names
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView, errors_into
 from storage_nodes.cluster import groups
 from storage_nodes.policy import group_name
 

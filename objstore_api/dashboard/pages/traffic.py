@@ -8,13 +8,13 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.utils.http import urlencode
 
-from core import clock
-from dashboard.form_fields import SuggestingInput
-from dashboard.pages.access import PAGE_SIZE, AccessView
-from dashboard.router import page
-from dashboard.views import errors_into
-from rest.router import PREFIX
-from tenants.models import Role
+from objstore_api.dashboard.form_fields import SuggestingInput
+from objstore_api.dashboard.pages.access import PAGE_SIZE, AccessView
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.router import PREFIX
+from objstore_core.base import clock
+from objstore_core.tenants.models import Role
 
 _USUAL_PERIOD = timedelta(days=6)
 

@@ -5,7 +5,7 @@ from datetime import datetime
 from django import template
 from django.utils.html import format_html
 
-from core import clock
+from objstore_core.base import clock
 
 register = template.Library()
 

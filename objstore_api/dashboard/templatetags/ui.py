@@ -11,7 +11,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 from lucide.templatetags.lucide import lucide
 
-from dashboard.paging import pager
+from objstore_api.dashboard.paging import pager
 
 register = template.Library()
 register.inclusion_tag("dashboard/parts/pager.html", takes_context=True)(pager)

@@ -6,19 +6,19 @@ from typing import Annotated, Any
 
 import strawberry
 
-from objstore_graphql.calls import Calls
-from objstore_graphql.connections import Connection, FolderConnection, Page, Row
-from objstore_graphql.limits import CALL, DEFAULT_PAGE, SLOW_CALL
-from objstore_graphql.resources import ObjectSummaryView
-from objstore_graphql.scalars import DateTime, Int64
-from objstore_graphql.types.objects import Match, Object, PageDetails, Version
-from objstore_graphql.types.settings import BucketSettings
-from objstore_graphql.types.usage import Usage
-from rest.resources.buckets import BucketListView, BucketView
-from rest.resources.listing import ObjectListView
-from rest.resources.search import SearchView
-from rest.resources.usage import BucketUsageView
-from rest.resources.versions import VersionListView
+from objstore_api.graphql.calls import Calls
+from objstore_api.graphql.connections import Connection, FolderConnection, Page, Row
+from objstore_api.graphql.limits import CALL, DEFAULT_PAGE, SLOW_CALL
+from objstore_api.graphql.resources import ObjectSummaryView
+from objstore_api.graphql.scalars import DateTime, Int64
+from objstore_api.graphql.types.objects import Match, Object, PageDetails, Version
+from objstore_api.graphql.types.settings import BucketSettings
+from objstore_api.graphql.types.usage import Usage
+from objstore_api.rest.resources.buckets import BucketListView, BucketView
+from objstore_api.rest.resources.listing import ObjectListView
+from objstore_api.rest.resources.search import SearchView
+from objstore_api.rest.resources.usage import BucketUsageView
+from objstore_api.rest.resources.versions import VersionListView
 
 _Pairs = Annotated[
     list[str] | None, strawberry.argument(description="`NAME=VALUE`, or `NAME` for any value.")

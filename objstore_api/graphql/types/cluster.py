@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import strawberry
 
-from objstore_graphql.calls import Info
-from objstore_graphql.connections import Connection, Page
-from objstore_graphql.limits import CALL, DEFAULT_PAGE, SLOW_CALL
-from objstore_graphql.scalars import DateTime, Int64, Json
-from rest.resources.cluster import ClusterStatusView, DriveListView, NodeListView
+from objstore_api.graphql.calls import Info
+from objstore_api.graphql.connections import Connection, Page
+from objstore_api.graphql.limits import CALL, DEFAULT_PAGE, SLOW_CALL
+from objstore_api.graphql.scalars import DateTime, Int64, Json
+from objstore_api.rest.resources.cluster import ClusterStatusView, DriveListView, NodeListView
 
 
 @strawberry.type

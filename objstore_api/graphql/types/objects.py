@@ -7,12 +7,12 @@ from collections.abc import Sequence
 import strawberry
 
 from objects.services.listings.details import Details, Name
-from objstore_graphql.calls import Calls
-from objstore_graphql.connections import Row
-from objstore_graphql.limits import LARGE
-from objstore_graphql.resources import ObjectDetailsView
-from objstore_graphql.scalars import DateTime, Int64, StringMap
-from rest.fields import HeaderValue
+from objstore_api.graphql.calls import Calls
+from objstore_api.graphql.connections import Row
+from objstore_api.graphql.limits import LARGE
+from objstore_api.graphql.resources import ObjectDetailsView
+from objstore_api.graphql.scalars import DateTime, Int64, StringMap
+from objstore_api.rest.fields import HeaderValue
 
 _NOT_READABLE = "Null if the caller may not read it."
 _text = HeaderValue().to_representation

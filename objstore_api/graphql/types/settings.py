@@ -7,13 +7,13 @@ from typing import Any
 
 import strawberry
 
-from core.errors import NoSuchConfiguration
-from objstore_graphql.calls import Calls
-from objstore_graphql.limits import CALL
-from objstore_graphql.scalars import Int64, Json, StringMap
-from rest import urls  # noqa: F401  it registers the routes
-from rest.router import ROUTES
-from rest.views import ApiView
+from objstore_api.graphql.calls import Calls
+from objstore_api.graphql.limits import CALL
+from objstore_api.graphql.scalars import Int64, Json, StringMap
+from objstore_api.rest import urls  # noqa: F401  it registers the routes
+from objstore_api.rest.router import ROUTES
+from objstore_api.rest.views import ApiView
+from objstore_core.base.errors import NoSuchConfiguration
 
 _BELOW_BUCKET = "buckets/<str:bucket>/"
 RESOURCES: dict[str, type[ApiView]] = {

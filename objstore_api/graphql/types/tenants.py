@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import strawberry
 
-from objstore_graphql.calls import Info
-from objstore_graphql.connections import Connection
-from objstore_graphql.limits import CALL, DEFAULT_PAGE
-from objstore_graphql.scalars import DateTime
-from objstore_graphql.types.buckets import Bucket, list_buckets
-from objstore_graphql.types.settings import Limits
-from objstore_graphql.types.usage import Usage
-from rest.resources.limits import TenantLimitsView
-from rest.resources.usage import TenantUsageView
+from objstore_api.graphql.calls import Info
+from objstore_api.graphql.connections import Connection
+from objstore_api.graphql.limits import CALL, DEFAULT_PAGE
+from objstore_api.graphql.scalars import DateTime
+from objstore_api.graphql.types.buckets import Bucket, list_buckets
+from objstore_api.graphql.types.settings import Limits
+from objstore_api.graphql.types.usage import Usage
+from objstore_api.rest.resources.limits import TenantLimitsView
+from objstore_api.rest.resources.usage import TenantUsageView
 
 
 @strawberry.type

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import strawberry
 
-from objstore_graphql.scalars import Int64
+from objstore_api.graphql.scalars import Int64
 
 
 @strawberry.type

@@ -16,9 +16,9 @@ from drf_spectacular.utils import extend_schema
 from drf_spectacular.views import SpectacularAPIView, SpectacularSwaggerSplitView
 from rest_framework.request import Request
 
-from rest.reference.example_builder import Json, add_examples
-from rest.reference.sections import SECTIONS
-from rest.router import ROUTES
+from objstore_api.rest.reference.example_builder import Json, add_examples
+from objstore_api.rest.reference.sections import SECTIONS
+from objstore_api.rest.router import ROUTES
 
 _INTRODUCTION = """\
 Manage buckets, objects, access and the cluster with JSON over HTTP.

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Section(NamedTuple):
-    """`sources` names modules of `rest.resources`, or single resources."""
+    """`sources` names modules of `objstore_api.rest.resources`, or single resources."""
 
     name: str
     description: str

@@ -10,22 +10,22 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.config import config
 from objects.services import app_keys
 from objects.services.presign import endpoint_for
-from objstore_django.commands import TEN_YEARS_S
-from rest.owners import OWNER_LOOKUPS, ChosenKey, NewOwned, Owned, OwnerQuery
-from rest.pagination import (
+from objstore_api.rest.owners import OWNER_LOOKUPS, ChosenKey, NewOwned, Owned, OwnerQuery
+from objstore_api.rest.pagination import (
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.administration import denials, keys
-from tenants.models import Role
-from tenants.policy.presets import ACCESS_LEVELS, MAX_BUCKETS
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import TEN_YEARS_S
+from objstore_core.tenants.administration import denials, keys
+from objstore_core.tenants.models import Role
+from objstore_core.tenants.policy.presets import ACCESS_LEVELS, MAX_BUCKETS
 
 
 class AccessKeySerializer(Owned):

@@ -14,11 +14,11 @@ from buckets.configuration.intelligent_tiering import MAX_RULES, ArchiveRule, Ar
 from objects.services import buckets
 from objects.services.tiers import reservations
 from objects.services.tiers.access import levels, preview, report
-from rest.configuration import Json, document, part
-from rest.pagination import page_of
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.configuration import Json, document, part
+from objstore_api.rest.pagination import page_of
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView, call
 
 _READ_RULES = "ListBucketIntelligentTieringConfigurations"
 

@@ -7,15 +7,15 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.pagination import (
+from objstore_api.rest.pagination import (
     PageQuery,
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.views import ApiView
-from tenants.models import Audit
+from objstore_api.rest.router import route
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.models import Audit
 
 
 class AuditEntrySerializer(serializers.ModelSerializer[Audit]):

@@ -8,16 +8,16 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.tiers.backends.opening import BACKENDS
-from objstore_backup import control
-from objstore_django.commands import TEN_YEARS_S
-from rest.integrations import (
+from objstore_api.rest.integrations import (
     ConnectionResultSerializer,
     OptionChangesSerializer,
     StorageOptionsSerializer,
 )
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView
+from objstore_core.django_helpers.commands import TEN_YEARS_S
+from objstore_features.backup import control
 
 
 class BackupSerializer(Shape):

@@ -14,11 +14,11 @@ from rest_framework.response import Response
 
 from objects.services.batches import batch, batch_jobs, batch_prefix, emptying
 from objects.services.batches.batch_plan import OPERATIONS, Item
-from rest.fields import AnyCaseChoice, Instant, Key
-from rest.pagination import Page, decode_cursor, encode_cursor
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.fields import AnyCaseChoice, Instant, Key
+from objstore_api.rest.pagination import Page, decode_cursor, encode_cursor
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
 
 
 class BatchItemSerializer(Shape):

@@ -10,15 +10,15 @@ from rest_framework.response import Response
 from buckets.configuration.access import OWNERSHIPS
 from buckets.configuration.acl import CANNED, Acl
 from buckets.models import FAST, STRICT
-from core.config import config
-from core.errors import InvalidLocationConstraint
-from core.names import check_bucket_name
 from objects.services import buckets
-from rest.pagination import PageQuery, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
-from tenants.models import Role
+from objstore_api.rest.pagination import PageQuery, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidLocationConstraint
+from objstore_core.base.names import check_bucket_name
+from objstore_core.tenants.models import Role
 
 
 class BucketSerializer(Shape):

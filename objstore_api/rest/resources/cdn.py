@@ -7,21 +7,21 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objstore_cdn import purges, registry, service
-from objstore_cdn.models import Attachment, Cdn, Purge
-from objstore_cdn.origin import MAX_TTL_S
-from rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
-from rest.fields import AnyCaseChoice, Key
-from rest.integrations import (
+from objstore_api.rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
+from objstore_api.rest.fields import AnyCaseChoice, Key
+from objstore_api.rest.integrations import (
     ConnectionResultSerializer,
     DependentsSerializer,
     TrialSerializer,
     dependents_response,
 )
-from rest.pagination import PageQuery, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.pagination import PageQuery, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_features.cdn import purges, registry, service
+from objstore_features.cdn.models import Attachment, Cdn, Purge
+from objstore_features.cdn.origin import MAX_TTL_S
 
 
 class CdnSettingsSerializer(Shape):

@@ -12,17 +12,17 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.services.reports import availability
-from objstore_backup import status as backup_status
-from rest.pagination import (
+from objstore_api.rest.pagination import (
     PageQuery,
     filtered,
     page_of,
     paginate,
 )
-from rest.resources.jobs import JobSerializer
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
+from objstore_api.rest.resources.jobs import JobSerializer
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_features.backup import status as backup_status
 from storage_nodes.cluster import draining, drives, expansion, space
 from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.cluster.status import drive_line, status

@@ -23,14 +23,14 @@ from buckets.grantees import describe_acl
 from buckets.models import ENABLED, FAST, STRICT, SUSPENDED, Bucket
 from buckets.values import BucketView
 from objects.services import buckets
-from rest.acls import AclSerializer, parse_acl, render_acl
-from rest.configuration import Change, Json, Storage, document, part
-from rest.resources.lifecycle import RetentionSerializer, parse_retention
-from rest.router import route
-from rest.serializers import Shape, TagsSerializer, Text
-from rest.views import DataView, call
-from tenants.models import Role
-from tenants.policy.parser import VERSIONS
+from objstore_api.rest.acls import AclSerializer, parse_acl, render_acl
+from objstore_api.rest.configuration import Change, Json, Storage, document, part
+from objstore_api.rest.resources.lifecycle import RetentionSerializer, parse_retention
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, TagsSerializer, Text
+from objstore_api.rest.views import DataView, call
+from objstore_core.tenants.models import Role
+from objstore_core.tenants.policy.parser import VERSIONS
 
 
 class VersioningSerializer(RetentionSerializer):

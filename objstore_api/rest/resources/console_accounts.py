@@ -9,17 +9,17 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
-from rest.pagination import (
+from objstore_api.rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
+from objstore_api.rest.pagination import (
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView
-from tenants.administration import denials, logins
-from tenants.models import Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.administration import denials, logins
+from objstore_core.tenants.models import Role
 
 
 class ConsoleAccountSerializer(Owned):

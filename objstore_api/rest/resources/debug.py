@@ -13,11 +13,11 @@ from prometheus_client.samples import Sample
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.config import config
-from core.observability import metrics
-from core.version import VERSION
-from rest.router import route
-from rest.views import ApiView
+from objstore_api.rest.router import route
+from objstore_api.rest.views import ApiView
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.base.version import VERSION
 
 
 def _samples() -> list[Sample]:

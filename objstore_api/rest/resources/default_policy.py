@@ -8,9 +8,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets import default_policy
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
 
 
 class NewDefaultPolicySerializer(Shape):

@@ -12,12 +12,12 @@ from rest_framework.response import Response
 from objects.services import buckets
 from objects.services.reports import durability_report
 from objects.services.versions import read
-from rest.resources.objects import VersionQuery
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.resources.objects import VersionQuery
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_core.tenants.models import Role
 from storage_nodes.cluster import exposure
-from tenants.models import Role
 
 
 class ToleranceSerializer(Shape):

@@ -9,10 +9,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.services.batches import batch_jobs, emptying
-from rest.resources.batch import BatchJobSerializer
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import DataView, call
+from objstore_api.rest.resources.batch import BatchJobSerializer
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import DataView, call
 
 
 class BucketContentsSerializer(Shape):

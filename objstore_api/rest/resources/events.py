@@ -17,20 +17,20 @@ from buckets.configuration.notifications import (
     target_arn,
 )
 from buckets.values import BucketView
-from objstore_events import delivery, replay, targets
-from objstore_events.models import EventTarget
-from objstore_events.senders import Destination
-from rest.configuration import Change, Json, Storage, part
-from rest.integrations import (
+from objstore_api.rest.configuration import Change, Json, Storage, part
+from objstore_api.rest.integrations import (
     ConnectionResultSerializer,
     DependentsSerializer,
     TrialSerializer,
     dependents_response,
 )
-from rest.pagination import PageQuery, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.pagination import PageQuery, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_features.events import delivery, replay, targets
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import Destination
 
 
 class DestinationSerializer(Shape):

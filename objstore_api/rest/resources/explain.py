@@ -8,12 +8,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.services.reports import simulation
-from rest.owners import NewOwned
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView
-from tenants.administration import drafts
-from tenants.models import Role
+from objstore_api.rest.owners import NewOwned
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView
+from objstore_core.tenants.administration import drafts
+from objstore_core.tenants.models import Role
 
 
 class ExplainSerializer(NewOwned):

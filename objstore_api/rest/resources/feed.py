@@ -9,14 +9,14 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from jobs import feed_status
-from journal import feed
-from rest.pagination import (
+from objstore_api.rest.pagination import (
     page_of,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.jobs import feed_status
+from storage_nodes.journal import feed
 
 
 class FeedCursorSerializer(Shape):

@@ -10,18 +10,18 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.config import config
-from rest.iam_fields import DocumentField, PolicyHolderFields, tags_field
-from rest.owners import TenantQuery
-from rest.pagination import filtered, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.administration import denials, iam
-from tenants.iam import entities, sessions
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
-from tenants.models import Role
+from objstore_api.rest.iam_fields import DocumentField, PolicyHolderFields, tags_field
+from objstore_api.rest.owners import TenantQuery
+from objstore_api.rest.pagination import filtered, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.base.config import config
+from objstore_core.tenants.administration import denials, iam
+from objstore_core.tenants.iam import entities, sessions
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
+from objstore_core.tenants.models import Role
 
 
 class _Stored(Shape):

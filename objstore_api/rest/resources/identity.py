@@ -7,10 +7,10 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import DataView
-from tenants.models import Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import DataView
+from objstore_core.tenants.models import Role
 
 
 class IdentitySerializer(Shape):

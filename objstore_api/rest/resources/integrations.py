@@ -9,13 +9,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.models import StorageClass
-from objstore_cdn import registry
-from objstore_events import targets
-from replication.models import Remote
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView
-from tenants.models import Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.models import Role
+from objstore_features.cdn import registry
+from objstore_features.events import targets
+from objstore_features.replication.models import Remote
 
 
 class UsableIntegrationsSerializer(Shape):

@@ -10,14 +10,14 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objstore_inventory import configuration, service
-from objstore_inventory.configuration import Report
-from rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
-from rest.fields import AnyCaseChoice
-from rest.pagination import page_of
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
+from objstore_api.rest.fields import AnyCaseChoice
+from objstore_api.rest.pagination import page_of
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
+from objstore_features.inventory import configuration, service
+from objstore_features.inventory.configuration import Report
 
 
 def _optional(help_text: str = "") -> Any:

@@ -12,20 +12,20 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.errors import NoSuchEntity, OperationAborted
-from jobs import control, passes, queries
-from jobs.catalogue import FAMILIES
-from jobs.models import OUTCOMES, STATES, Job, JobDone, JobFamily
-from objstore_django.commands import TEN_YEARS_S
-from rest.pagination import (
+from objstore_api.rest.pagination import (
     PageQuery,
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.base.errors import NoSuchEntity, OperationAborted
+from objstore_core.django_helpers.commands import TEN_YEARS_S
+from objstore_core.jobs import control, passes, queries
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.models import OUTCOMES, STATES, Job, JobDone, JobFamily
 
 _ACTIONS = {
     one.__name__: one for one in (control.pause, control.resume, control.cancel, control.retry)

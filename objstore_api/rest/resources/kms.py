@@ -8,15 +8,15 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.errors import NoSuchEntity
-from kms import control
-from kms.models import KmsKey
-from kms.providers.base import PROVIDERS
-from rest.pagination import PageQuery, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.models import Role
+from objstore_api.rest.pagination import PageQuery, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.kms import control
+from objstore_core.kms.models import KmsKey
+from objstore_core.kms.providers.base import PROVIDERS
+from objstore_core.tenants.models import Role
 
 
 class KmsRotationSerializer(Shape):

@@ -20,12 +20,12 @@ from buckets.configuration.lifecycle import (
     Transition,
     VersionRetention,
 )
-from core.errors import StoreError
 from objects.services.lifecycle.preview import authorized_bucket, preview
-from rest.configuration import Json, document, part
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.configuration import Json, document, part
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
+from objstore_core.base.errors import StoreError
 
 
 def _number(least: int, most: int) -> serializers.IntegerField:

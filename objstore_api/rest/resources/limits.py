@@ -9,14 +9,14 @@ from rest_framework.response import Response
 
 from buckets import control
 from buckets.models import Bucket
-from core.errors import NoSuchBucket
 from objects.services import buckets
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView, DataView, call
-from tenants import limits
-from tenants.administration import denials
-from tenants.models import Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_core.base.errors import NoSuchBucket
+from objstore_core.tenants import limits
+from objstore_core.tenants.administration import denials
+from objstore_core.tenants.models import Role
 
 
 def _limit(name: str, text: str) -> serializers.IntegerField:

@@ -10,11 +10,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.services.listings import history, listing
-from rest.fields import Instant
-from rest.pagination import Page, PageQuery, decode_cursor, encode_cursor
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.fields import Instant
+from objstore_api.rest.pagination import Page, PageQuery, decode_cursor, encode_cursor
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
 
 
 class ObjectListQuery(PageQuery):

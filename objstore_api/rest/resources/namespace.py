@@ -9,13 +9,13 @@ from rest_framework.response import Response
 
 from buckets.models import NamespaceEntry
 from objects.services import buckets
-from objstore_namespace import membership, placing, status
-from objstore_namespace.directory import cells, promotion, propagation
-from objstore_namespace.models import Mirror
-from rest.pagination import PageQuery, filtered, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.pagination import PageQuery, filtered, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_features.namespace import membership, placing, status
+from objstore_features.namespace.directory import cells, promotion, propagation
+from objstore_features.namespace.models import Mirror
 
 
 class CellSerializer(Shape):

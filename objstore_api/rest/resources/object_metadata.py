@@ -9,10 +9,10 @@ from rest_framework.response import Response
 
 from objects.services.versions import metadata
 from objects.values.validation import STORED_HEADERS
-from rest.fields import HeaderValue
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import DataView, call
+from objstore_api.rest.fields import HeaderValue
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import DataView, call
 
 MAX_HEADER_BYTES = 8192
 

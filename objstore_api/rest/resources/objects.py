@@ -12,9 +12,6 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core import clock
-from core.io.streams import Body
-from core.ranges import content_range, parse_range
 from objects.services.listings import history
 from objects.services.versions import acls, delete, read, tagging, write
 from objects.store import Store
@@ -22,10 +19,10 @@ from objects.values import encryption_headers as sse
 from objects.values.conditions import READ_HEADERS, judge_read, still_applies
 from objects.values.draft import Conditions
 from objects.values.lock_state import BYPASS
-from rest import transfers
-from rest.acls import AclSerializer, parse_acl, render_acl
-from rest.fields import Instant
-from rest.object_headers import (
+from objstore_api.rest import transfers
+from objstore_api.rest.acls import AclSerializer, parse_acl, render_acl
+from objstore_api.rest.fields import Instant
+from objstore_api.rest.object_headers import (
     PUT_OPTIONS,
     bypasses_governance,
     cache_headers,
@@ -33,9 +30,12 @@ from rest.object_headers import (
     draft_of,
     options_of,
 )
-from rest.router import route
-from rest.serializers import Shape, TagsSerializer, Text
-from rest.views import DataView, call
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, TagsSerializer, Text
+from objstore_api.rest.views import DataView, call
+from objstore_core.base import clock
+from objstore_core.base.io.streams import Body
+from objstore_core.base.ranges import content_range, parse_range
 
 
 class VersionQuery(Shape):

@@ -7,15 +7,15 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.errors import InvalidArgument
 from objects.services import (
     presign,
 )
-from objstore_cdn import service as cdn_service
-from rest.fields import AnyCaseChoice, Key, url_lifetime
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.fields import AnyCaseChoice, Key, url_lifetime
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
+from objstore_core.base.errors import InvalidArgument
+from objstore_features.cdn import service as cdn_service
 
 
 class PresignSerializer(Shape):

@@ -12,18 +12,18 @@ from rest_framework.response import Response
 from buckets.configuration.encryption import ALGORITHMS, BucketEncryption
 from buckets.configuration.object_lock import MODES, DefaultRetention
 from buckets.values import BucketView
-from core.errors import InvalidArgument
 from objects.services import buckets
 from objects.services.versions import locking as service
 from objects.values.lock_state import BYPASS, Lock, future_date
-from rest import transfers
-from rest.configuration import Change, Json, Storage, document, part
-from rest.fields import Instant
-from rest.object_headers import bypasses_governance, options_of
-from rest.resources.objects import VersionedView, VersionQuery
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import call
+from objstore_api.rest import transfers
+from objstore_api.rest.configuration import Change, Json, Storage, document, part
+from objstore_api.rest.fields import Instant
+from objstore_api.rest.object_headers import bypasses_governance, options_of
+from objstore_api.rest.resources.objects import VersionedView, VersionQuery
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import call
+from objstore_core.base.errors import InvalidArgument
 
 
 class EncryptionSerializer(Shape):

@@ -13,10 +13,10 @@ from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
 from buckets.configuration.website import MAX_RULES, PROTOCOLS, RoutingRule, Website
 from buckets.values import BucketView
 from objects.services.access_logs import targets
-from rest.configuration import Change, Json, Storage, document, part
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.configuration import Change, Json, Storage, document, part
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
 
 
 def _text(help_text: str | None = None) -> Text:

@@ -10,22 +10,22 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from objstore_namespace.importing import start
-from replication import remotes
-from replication.importing import run as importing
-from replication.importing.status import STATES, status
-from replication.models import Import, Remote
-from rest.configuration import Json
-from rest.integrations import (
+from objstore_api.rest.configuration import Json
+from objstore_api.rest.integrations import (
     ConnectionResultSerializer,
     DependentsSerializer,
     TrialSerializer,
     dependents_response,
 )
-from rest.pagination import PageQuery, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
+from objstore_api.rest.pagination import PageQuery, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_features.importing import run as importing
+from objstore_features.importing.status import STATES, status
+from objstore_features.namespace.importing import start
+from objstore_features.replication.models import Import, Remote
+from objstore_features.replication.peers import remotes
 
 
 class RemoteConnectionSerializer(Shape):

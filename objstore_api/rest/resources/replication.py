@@ -8,13 +8,14 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.configuration.replication import MAX_RULES, ReplicationConfiguration, ReplicationRule
-from replication import bucket_links, links, rules
-from replication.models import Link
-from rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
-from rest.pagination import PageQuery, page_of, paginate
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.configuration import CONDITIONS, Json, check_conditions, response_with_etag
+from objstore_api.rest.pagination import PageQuery, page_of, paginate
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_features.replication.configuration import bucket_links, rules
+from objstore_features.replication.models import Link
+from objstore_features.replication.transfers import links
 
 
 class ReplicationRuleSerializer(Shape):

@@ -9,11 +9,11 @@ from rest_framework.response import Response
 
 from objects.services.listings import search
 from objects.services.listings.search_query import Query
-from rest.fields import HeaderValue, Instant, Key
-from rest.pagination import PageQuery, decode_cursor, encode_cursor, page_of
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest.fields import HeaderValue, Instant, Key
+from objstore_api.rest.pagination import PageQuery, decode_cursor, encode_cursor, page_of
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
 
 _PAIR = "`NAME=VALUE`, or `NAME` for any value. May be repeated."
 

@@ -12,17 +12,17 @@ from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 
-from core.errors import StoreError
+from objects.select import request as options
+from objects.select.events import Event, KeepAlive, Records, Stats
+from objects.select.running import EncodedEvents
 from objects.services.versions import select
 from objects.store import Store
 from objects.values import encryption_headers as sse
-from objstore_select import request as options
-from objstore_select.events import Event, KeepAlive, Records, Stats
-from objstore_select.running import EncodedEvents
-from rest import transfers
-from rest.resources.objects import VersionedView, VersionQuery
-from rest.router import route
-from rest.serializers import Shape, Text
+from objstore_api.rest import transfers
+from objstore_api.rest.resources.objects import VersionedView, VersionQuery
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_core.base.errors import StoreError
 
 MEDIA_TYPE = "application/x-ndjson"
 _INPUTS = {"csv": options.CsvInput, "json": options.JsonInput, "parquet": options.ParquetInput}

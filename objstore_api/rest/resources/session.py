@@ -12,12 +12,12 @@ from rest_framework.exceptions import AuthenticationFailed, Throttled
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.authentication import ConsoleAuthentication
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView
-from tenants import second_factor
-from tenants.roles import Identity
+from objstore_api.rest.authentication import ConsoleAuthentication
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.roles import Identity
 
 
 class SecondFactorRequired(AuthenticationFailed):

@@ -7,18 +7,18 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.owners import ChosenKey
-from rest.pagination import (
+from objstore_api.rest.owners import ChosenKey
+from objstore_api.rest.pagination import (
     PageQuery,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.accounts import DISPLAY_NAME_MOST
-from tenants.administration import tenants
-from tenants.models import Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.accounts import DISPLAY_NAME_MOST
+from objstore_core.tenants.administration import tenants
+from objstore_core.tenants.models import Role
 
 
 class TenantSerializer(Shape):

@@ -8,10 +8,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from buckets.models import StorageClass
-from core.errors import InvalidArgument
 from objects.services.tiers import control, editing, report, restore
-from rest.fields import Key
-from rest.integrations import (
+from objstore_api.rest.fields import Key
+from objstore_api.rest.integrations import (
     ConnectionResultSerializer,
     DependentsSerializer,
     OptionChangesSerializer,
@@ -19,10 +18,11 @@ from rest.integrations import (
     TrialSerializer,
     dependents_response,
 )
-from rest.pagination import page_of
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import ApiView, DataView, call
+from objstore_api.rest.pagination import page_of
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_core.base.errors import InvalidArgument
 
 
 class StorageClassSettingsSerializer(Shape):

@@ -9,18 +9,18 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
-from rest.pagination import (
+from objstore_api.rest.owners import OWNER_LOOKUPS, NewOwned, Owned, OwnerQuery
+from objstore_api.rest.pagination import (
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.administration import denials, keys
-from tenants.models import Role
-from tenants.tokens import MAX_BUCKETS, MAX_NAME_LENGTH, SCOPES
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.administration import denials, keys
+from objstore_core.tenants.models import Role
+from objstore_core.tenants.tokens import MAX_BUCKETS, MAX_NAME_LENGTH, SCOPES
 
 
 class _Grant(Shape):

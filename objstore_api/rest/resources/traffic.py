@@ -11,12 +11,12 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from activity import daily
-from rest.pagination import PageQuery, decode_cursor, encode_cursor, filtered, page_of
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.models import Role
+from objstore_api.rest.pagination import PageQuery, decode_cursor, encode_cursor, filtered, page_of
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.models import Role
+from objstore_features.activity import daily
 
 
 class TrafficFilter(Shape):

@@ -8,20 +8,20 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from core.io.streams import Body
 from objects.services.multipart_uploads import concurrent_upload
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values import lock_state as lock
 from objects.values.draft import Draft
 from objects.values.validation import content_md5
-from rest import transfers
-from rest.fields import HeaderValue, Key, url_lifetime
-from rest.object_headers import options_of
-from rest.resources.presign import s3_endpoint
-from rest.router import route
-from rest.serializers import Shape, Text
-from rest.views import DataView, call
+from objstore_api.rest import transfers
+from objstore_api.rest.fields import HeaderValue, Key, url_lifetime
+from objstore_api.rest.object_headers import options_of
+from objstore_api.rest.resources.presign import s3_endpoint
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape, Text
+from objstore_api.rest.views import DataView, call
+from objstore_core.base.io.streams import Body
 
 
 class ResumeUploadSerializer(Shape):

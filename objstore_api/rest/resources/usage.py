@@ -13,16 +13,16 @@ from rest_framework.response import Response
 from buckets import directory
 from objects.services import buckets
 from objects.services.reports import usage
-from rest.owners import TenantQuery
-from rest.pagination import (
+from objstore_api.rest.owners import TenantQuery
+from objstore_api.rest.pagination import (
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView, DataView, call
-from tenants.models import Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView, DataView, call
+from objstore_core.tenants.models import Role
 
 
 class UsageSerializer(Shape):

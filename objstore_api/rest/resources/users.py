@@ -10,19 +10,19 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rest.iam_fields import PolicyHolderFields, tags_field
-from rest.owners import TenantQuery
-from rest.pagination import (
+from objstore_api.rest.iam_fields import PolicyHolderFields, tags_field
+from objstore_api.rest.owners import TenantQuery
+from objstore_api.rest.pagination import (
     filtered,
     page_of,
     paginate,
 )
-from rest.router import route
-from rest.serializers import Shape
-from rest.views import ApiView
-from tenants.access import GRANTS, grant
-from tenants.administration import denials, users
-from tenants.models import AccountUser, Role
+from objstore_api.rest.router import route
+from objstore_api.rest.serializers import Shape
+from objstore_api.rest.views import ApiView
+from objstore_core.tenants.access import GRANTS, grant
+from objstore_core.tenants.administration import denials, users
+from objstore_core.tenants.models import AccountUser, Role
 
 
 class UserSerializer(PolicyHolderFields):

@@ -1,8 +1,9 @@
 """The one authentication gate: nothing reaches a handler but through `Gate.admit`.
 
 Here: which form of signature a request uses, what it must contain, whether it holds; with what is
-known of key and bucket that is judged. Not here: the arithmetic of signatures (core.signing.sigv4),
-the judgement (s3.auth.judgement), bodies (s3.request.framing).
+known of key and bucket that is judged. Not here: the arithmetic of signatures
+(objstore_core.base.signing.sigv4), the judgement (objstore_api.s3.auth.judgement), bodies
+(objstore_api.s3.request.framing).
 
 Order of checks: form and clock, the key, the signature, the bucket, whether the operation could be
 allowed, the rate limits, the expected owner. The handler's service then authorizes the call.
@@ -16,9 +17,19 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import UTC, datetime
 
-from core import clock
-from core.config import S3
-from core.errors import (
+from objects.access.requester import Requester
+from objects.metadata.found import Found, Question
+from objects.services.admission import check_standing, may_use_remembered
+from objects.services.presign import MAX_EXPIRES_S, other_signing_secrets, signing_secret
+from objects.store import Store
+from objstore_api.s3.auth import judgement, signature_v2
+from objstore_api.s3.auth.judgement import may_begin_again
+from objstore_api.s3.request import hoisted
+from objstore_api.s3.request.target import Hosts
+from objstore_api.s3.wire import Call
+from objstore_core.base import clock
+from objstore_core.base.config import S3
+from objstore_core.base.errors import (
     AccessDenied,
     AuthorizationHeaderMalformed,
     AuthorizationQueryParametersError,
@@ -30,21 +41,16 @@ from core.errors import (
     SignatureDoesNotMatch,
     StoreError,
 )
-from core.hashing.checksums import EMPTY_SHA256
-from core.namespace import has_region
-from core.observability import metrics
-from core.signing import sigv2, sigv4, sigv4_claim
-from objects.access.requester import Requester
-from objects.metadata.found import Found, Question
-from objects.services.admission import check_standing, may_use_remembered
-from objects.services.presign import MAX_EXPIRES_S, other_signing_secrets, signing_secret
-from objects.store import Store
-from s3.auth import judgement, signature_v2
-from s3.auth.judgement import may_begin_again
-from s3.request import hoisted
-from s3.request.target import Hosts
-from s3.wire import Call
-from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.namespace import has_region
+from objstore_core.base.observability import metrics
+from objstore_core.base.signing import sigv2, sigv4, sigv4_claim
+from objstore_core.tenants.principal import (
+    Caller,
+    check_security_token,
+    is_access_key,
+    signing_credential,
+)
 
 _NOT_TWICE = frozenset(
     {"authorization", "x-amz-date", "x-amz-content-sha256", "x-amz-security-token"}

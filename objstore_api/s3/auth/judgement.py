@@ -8,19 +8,19 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from core.errors import (
+from objects.access.requester import Requester
+from objects.metadata.found import Found, Question
+from objects.services import admission
+from objects.store import Store
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidAccessKeyId,
     SignatureDoesNotMatch,
     StoreError,
     UnknownOutcome,
 )
-from core.io.streams import SMALL, Whole
-from objects.access.requester import Requester
-from objects.metadata.found import Found, Question
-from objects.services import admission
-from objects.store import Store
-from s3.wire import Call
+from objstore_core.base.io.streams import SMALL, Whole
 
 # These commit nothing that could be decided once more.
 _READS = frozenset({"GET", "HEAD"})

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from core import clock
-from core.config import S3
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import S3
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidAccessKeyId,
     InvalidArgument,
@@ -19,9 +19,14 @@ from core.errors import (
     InvalidRequest,
     SignatureDoesNotMatch,
 )
-from core.namespace import has_region
-from core.signing import sigv2, sigv4, sigv4_claim
-from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
+from objstore_core.base.namespace import has_region
+from objstore_core.base.signing import sigv2, sigv4, sigv4_claim
+from objstore_core.tenants.principal import (
+    Caller,
+    check_security_token,
+    is_access_key,
+    signing_credential,
+)
 
 _V2_FIELDS = ("awsaccesskeyid", "signature")
 _V4_FIELDS = ("x-amz-credential", "x-amz-signature", "x-amz-algorithm", "x-amz-date")

@@ -2,10 +2,10 @@
 
 from itertools import product
 
-from core.signing import sigv2, sigv4
-from s3.request import headers as request_headers
-from s3.request import hoisted
-from s3.wire import Call
+from objstore_api.s3.request import headers as request_headers
+from objstore_api.s3.request import hoisted
+from objstore_api.s3.wire import Call
+from objstore_core.base.signing import sigv2, sigv4
 
 # Adding one of these to a presigned URL grants nothing: `list-type` selects the format of the same
 # listing, and `attributes` needs a signed header.

@@ -6,10 +6,10 @@ effect is refused when it is sent, and reported as absent when it is asked for.
 
 from collections.abc import Callable
 
-from core.errors import MethodNotAllowed, OperationNotImplemented, StoreError
 from objects.store import Store
-from s3.shapes import xml
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import MethodNotAllowed, OperationNotImplemented, StoreError
 
 
 class StandIn:

@@ -3,11 +3,11 @@
 from buckets.configuration.access_logging import BucketLogging
 from objects.services.access_logs import targets
 from objects.store import Store
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_name
-from s3.shapes.access_logging import logging_result, parse_logging
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes.access_logging import logging_result, parse_logging
+from objstore_api.s3.wire import Call, Reply, xml_reply
 
 
 async def get_logging(call: Call, store: Store) -> Reply:

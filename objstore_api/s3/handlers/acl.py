@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from buckets.configuration.acl import Acl
 from buckets.grantees import describe_acl, resolve_acl
-from core.errors import InvalidRequest, MissingSecurityHeader, UnexpectedContent
 from objects.services import buckets as bucket_service
 from objects.services.versions import acls
 from objects.store import Store
-from s3.handlers.described import version_header
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import read_document
-from s3.request.subject import bucket_name, version_of
-from s3.shapes.acl import GRANT_HEADERS, acl_result, parse_acl, parse_grant_headers
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.handlers.described import version_header
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import bucket_name, version_of
+from objstore_api.s3.shapes.acl import GRANT_HEADERS, acl_result, parse_acl, parse_grant_headers
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import InvalidRequest, MissingSecurityHeader, UnexpectedContent
 
 
 async def get_bucket_acl(call: Call, store: Store) -> Reply:

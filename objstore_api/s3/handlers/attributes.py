@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from core.errors import InvalidArgument, InvalidRequest
 from objects.services.versions import read
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import told_date
-from s3.handlers.described import version_header
-from s3.request.paging import number
-from s3.request.subject import version_of
-from s3.shapes.attributes import (
+from objstore_api.s3.handlers.described import version_header
+from objstore_api.s3.request.paging import number
+from objstore_api.s3.request.subject import version_of
+from objstore_api.s3.shapes.attributes import (
     ASKABLE,
     AttributePart,
     PartsPage,
     attributes_result,
     checksum_shown,
 )
-from s3.shapes.xml import element
-from s3.wire import Call, Header, Reply, xml_reply
+from objstore_api.s3.shapes.xml import element
+from objstore_api.s3.wire import Call, Header, Reply, xml_reply
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
 
 if TYPE_CHECKING:
     from objects.metadata.found import VersionView

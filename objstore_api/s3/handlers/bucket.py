@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from buckets.configuration.access import OwnershipControls
-from core.errors import (
-    InvalidArgument,
-    OwnershipControlsNotFoundError,
-)
-from core.names import check_bucket_name
 from objects.services import buckets as bucket_service
 from objects.services.batches import force_delete
 from objects.store import Store
-from s3.handlers import acl
-from s3.handlers.settings import shown_bucket
-from s3.minio.refusals import FORCE_DELETE
-from s3.request.bodies import read_document
-from s3.request.subject import bucket_name
-from s3.shapes import buckets as shapes
-from s3.wire import XML, Call, Header, Reply, header, xml_reply
+from objstore_api.s3.handlers import acl
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.minio.refusals import FORCE_DELETE
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes import buckets as shapes
+from objstore_api.s3.wire import XML, Call, Header, Reply, header, xml_reply
+from objstore_core.base.errors import (
+    InvalidArgument,
+    OwnershipControlsNotFoundError,
+)
+from objstore_core.base.names import check_bucket_name
 
 _OBJECT_LOCK = "x-amz-bucket-object-lock-enabled"
 _OWNERSHIP = "x-amz-object-ownership"

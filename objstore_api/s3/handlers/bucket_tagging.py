@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
-from core.errors import NoSuchTagSet
 from objects.services import buckets as bucket_service
 from objects.store import Store
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import read_document
-from s3.request.subject import bucket_name
-from s3.request.target import tag_keys
-from s3.shapes.tagging import (
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.request.target import tag_keys
+from objstore_api.s3.shapes.tagging import (
     parse_bucket_tags,
     parse_tag_resource,
     tagging_result,
     tags_for_resource_result,
 )
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import NoSuchTagSet
 
 
 def _tags(bucket: BucketView) -> dict[str, str]:

@@ -13,7 +13,14 @@ from buckets.configuration.bucket import D
 from buckets.configuration.cors import CorsConfiguration
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.website import Website
-from core.errors import (
+from objects.services import buckets as bucket_service
+from objects.store import Store
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes import access, encryption, website, xml
+from objstore_api.s3.wire import XML, Call, Header, Reply, xml_reply
+from objstore_core.base.errors import (
     MalformedPolicy,
     NoSuchBucketPolicy,
     NoSuchCORSConfiguration,
@@ -22,13 +29,6 @@ from core.errors import (
     ServerSideEncryptionConfigurationNotFoundError,
     StoreError,
 )
-from objects.services import buckets as bucket_service
-from objects.store import Store
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import read_document
-from s3.request.subject import bucket_name
-from s3.shapes import access, encryption, website, xml
-from s3.wire import XML, Call, Header, Reply, xml_reply
 
 
 @dataclass(frozen=True)

@@ -6,24 +6,24 @@ import re
 from dataclasses import replace
 from urllib.parse import unquote_to_bytes
 
-from core.errors import (
-    InvalidArgument,
-    InvalidURI,
-)
-from core.hashing import checksums
-from core.names import check_key, is_bucket_name
-from core.ranges import ByteRange
 from objects.services import copy
 from objects.services.copy import Source
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import SOURCE_HEADERS
-from s3.handlers import drafts
-from s3.handlers.described import written_headers
-from s3.handlers.parts import part_number
-from s3.request.subject import bucket_name, key_of
-from s3.shapes.copying import copy_object_result, copy_part_result
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.handlers import drafts
+from objstore_api.s3.handlers.described import written_headers
+from objstore_api.s3.handlers.parts import part_number
+from objstore_api.s3.request.subject import bucket_name, key_of
+from objstore_api.s3.shapes.copying import copy_object_result, copy_part_result
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import (
+    InvalidArgument,
+    InvalidURI,
+)
+from objstore_core.base.hashing import checksums
+from objstore_core.base.names import check_key, is_bucket_name
+from objstore_core.base.ranges import ByteRange
 
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-([0-9]{1,19})")
 _DIRECTIVES = ("COPY", "REPLACE")

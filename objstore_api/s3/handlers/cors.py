@@ -3,10 +3,10 @@
 import asyncio
 
 from buckets.configuration.cors import CorsConfiguration, CorsRule
-from core.errors import AccessForbidden, BadRequest, StoreError
 from objects.metadata.found import Found, Question
 from objects.store import Store
-from s3.wire import Call, Header, Reply, header
+from objstore_api.s3.wire import Call, Header, Reply, header
+from objstore_core.base.errors import AccessForbidden, BadRequest, StoreError
 
 _METHOD = "access-control-request-method"
 _VARY = (b"vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Method")

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from core.errors import StoreError
 from objects.services.versions import delete
 from objects.services.versions.delete import Entry
 from objects.store import Store
 from objects.values.draft import Conditions
-from s3.minio.mirroring import mark_deletion
-from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_name, bypasses_governance
-from s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.minio.mirroring import mark_deletion
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.subject import bucket_name, bypasses_governance
+from objstore_api.s3.shapes.delete import DeletedRow, DeleteEntry, delete_result, parse_delete
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import StoreError
 
 
 async def delete_objects(call: Call, store: Store) -> Reply:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from core.ranges import ByteRange
 from objects.values import encryption_headers as sse
 from objects.values.conditions import told_date
 from objects.values.draft import Written
 from objects.values.envelope import EncryptionRequest, Envelope
 from objects.values.validation import STORED_HEADERS
-from s3.wire import Header, header
+from objstore_api.s3.wire import Header, header
+from objstore_core.base.ranges import ByteRange
 
 if TYPE_CHECKING:
     from buckets.values import BucketView

@@ -12,10 +12,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import datetime
 
-from core.errors import (
-    InvalidArgument,
-    OperationNotImplemented,
-)
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import parse_http_date
@@ -29,12 +25,16 @@ from objects.values.validation import (
     content_md5,
     parse_tagging_header,
 )
-from s3.handlers.acl import acl_from_headers
-from s3.handlers.described import SYSTEM_HEADERS
-from s3.minio.refusals import refuse_snowball
-from s3.request.bodies import checksum_claim
-from s3.request.paging import number
-from s3.wire import Call
+from objstore_api.s3.handlers.acl import acl_from_headers
+from objstore_api.s3.handlers.described import SYSTEM_HEADERS
+from objstore_api.s3.minio.refusals import refuse_snowball
+from objstore_api.s3.request.bodies import checksum_claim
+from objstore_api.s3.request.paging import number
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import (
+    InvalidArgument,
+    OperationNotImplemented,
+)
 
 _MAX_SIZE = 2**63 - 1
 _META = "x-amz-meta-"

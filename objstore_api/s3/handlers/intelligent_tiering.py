@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from core.errors import InvalidArgument
 from objects.services.tiers.access import rules
 from objects.store import Store
-from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_name
-from s3.shapes.intelligent_tiering import (
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes.intelligent_tiering import (
     configuration_list,
     configuration_result,
     parse_configuration,
 )
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import InvalidArgument
 
 PAGE_SIZE = 100
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from core.errors import InvalidArgument
 from objects.store import Store
-from objstore_inventory import service
-from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_name
-from s3.shapes.inventory import inventory_list, inventory_result, parse_inventory
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes.inventory import inventory_list, inventory_result, parse_inventory
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import InvalidArgument
+from objstore_features.inventory import service
 
 PAGE_SIZE = 100
 

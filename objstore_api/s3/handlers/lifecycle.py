@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 
 from buckets.configuration.lifecycle import LifecycleConfiguration
-from core.errors import NoSuchLifecycleConfiguration
 from objects.services import buckets as bucket_service
 from objects.store import Store
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import read_document
-from s3.request.subject import bucket_name
-from s3.shapes.lifecycle import lifecycle_result, parse_lifecycle
-from s3.wire import XML, Call, Header, Reply
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes.lifecycle import lifecycle_result, parse_lifecycle
+from objstore_api.s3.wire import XML, Call, Header, Reply
+from objstore_core.base.errors import NoSuchLifecycleConfiguration
 
 _MINIMUM = "x-amz-transition-default-minimum-object-size"
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from core.errors import InvalidArgument
 from objects.services.listings import listing
 from objects.store import Store
-from s3.minio import listing as with_metadata
-from s3.request.paging import limit, read_token, write_token
-from s3.request.subject import bucket_name, bucket_of
-from s3.shapes.buckets import Party
-from s3.shapes.listing import (
+from objstore_api.s3.minio import listing as with_metadata
+from objstore_api.s3.request.paging import limit, read_token, write_token
+from objstore_api.s3.request.subject import bucket_name, bucket_of
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.listing import (
     Asked,
     Others,
     objects_result,
@@ -20,8 +19,9 @@ from s3.shapes.listing import (
     restore_status,
     versions_result,
 )
-from s3.shapes.names import Encoder
-from s3.wire import Call, Header, Reply, header, xml_reply
+from objstore_api.s3.shapes.names import Encoder
+from objstore_api.s3.wire import Call, Header, Reply, header, xml_reply
+from objstore_core.base.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from buckets.values import BucketView

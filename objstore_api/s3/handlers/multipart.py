@@ -1,24 +1,26 @@
-"""Multipart uploads as a whole: create, complete, abort, list. Parts are in s3.handlers.parts."""
+"""Multipart uploads as a whole: create, complete, abort, list. Parts are in
+objstore_api.s3.handlers.parts.
+"""
 
 from __future__ import annotations
 
-from core.errors import InvalidArgument, InvalidRequest
-from core.hashing import checksums
-from core.names import is_hex
 from objects.services.multipart_uploads import multipart, uploads
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.expiration import abort_headers
-from s3.handlers import drafts
-from s3.handlers.described import encryption_headers, written_headers
-from s3.request.bodies import parsed, read_whole
-from s3.request.paging import limit, number
-from s3.request.subject import bucket_name, key_of
-from s3.shapes import multipart as shapes
-from s3.shapes.buckets import Party
-from s3.shapes.names import Encoder
-from s3.wire import Call, Header, Reply, encoded_headers, header, xml_reply
+from objstore_api.s3.handlers import drafts
+from objstore_api.s3.handlers.described import encryption_headers, written_headers
+from objstore_api.s3.request.bodies import parsed, read_whole
+from objstore_api.s3.request.paging import limit, number
+from objstore_api.s3.request.subject import bucket_name, key_of
+from objstore_api.s3.shapes import multipart as shapes
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.names import Encoder
+from objstore_api.s3.wire import Call, Header, Reply, encoded_headers, header, xml_reply
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.hashing import checksums
+from objstore_core.base.names import is_hex
 
 MAX_UPLOADS = 1000
 

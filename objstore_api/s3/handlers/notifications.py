@@ -2,12 +2,12 @@
 
 from buckets.configuration.notifications import Notifications
 from objects.store import Store
-from objstore_events import targets
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import parsed, read_document
-from s3.request.subject import bucket_name
-from s3.shapes.notifications import notifications_result, parse_notifications
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes.notifications import notifications_result, parse_notifications
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_features.events import targets
 
 
 async def get_notifications(call: Call, store: Store) -> Reply:

@@ -1,17 +1,20 @@
 """A bucket's object lock configuration, and the retention and legal hold of a version."""
 
 from buckets.configuration.object_lock import DefaultRetention
-from core.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
 from objects.services import buckets
 from objects.services.versions import locking as service
 from objects.store import Store
 from objects.values.lock_state import UNLOCKED
-from s3.handlers.described import version_header
-from s3.handlers.settings import shown_bucket
-from s3.request.bodies import read_document
-from s3.request.subject import bucket_name, bucket_of, bypasses_governance, version_of
-from s3.shapes import object_lock as shapes
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.handlers.described import version_header
+from objstore_api.s3.handlers.settings import shown_bucket
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import bucket_name, bucket_of, bypasses_governance, version_of
+from objstore_api.s3.shapes import object_lock as shapes
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import (
+    NoSuchObjectLockConfiguration,
+    ObjectLockConfigurationNotFoundError,
+)
 
 
 async def get_configuration(call: Call, store: Store) -> Reply:

@@ -7,17 +7,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from core import clock
-from core.errors import InvalidPartNumber, InvalidRequest
-from core.ranges import ByteRange, content_range, parse_range
 from objects.services.versions import read
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.conditions import READ_HEADERS, judge_read, still_applies
-from s3.handlers.described import checksum_headers, repeated_by_304
-from s3.request.subject import bucket_of, version_of
-from s3.shapes.multipart import part_number
-from s3.wire import Call, Header, Reply, check_value, encoded_headers
+from objstore_api.s3.handlers.described import checksum_headers, repeated_by_304
+from objstore_api.s3.request.subject import bucket_of, version_of
+from objstore_api.s3.shapes.multipart import part_number
+from objstore_api.s3.wire import Call, Header, Reply, check_value, encoded_headers
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidPartNumber, InvalidRequest
+from objstore_core.base.ranges import ByteRange, content_range, parse_range
 
 if TYPE_CHECKING:
     from objects.metadata.found import VersionView

@@ -5,14 +5,20 @@ from collections.abc import Mapping
 from objects.services.versions import delete, write
 from objects.store import Store
 from objects.values.draft import Draft, Written
-from s3.handlers import drafts
-from s3.handlers.described import (
+from objstore_api.s3.handlers import drafts
+from objstore_api.s3.handlers.described import (
     version_header,
     written_headers,
 )
-from s3.minio import mirroring, snowball
-from s3.request.subject import bucket_name, bucket_of, bypasses_governance, key_of, version_of
-from s3.wire import Call, Header, Reply
+from objstore_api.s3.minio import mirroring, snowball
+from objstore_api.s3.request.subject import (
+    bucket_name,
+    bucket_of,
+    bypasses_governance,
+    key_of,
+    version_of,
+)
+from objstore_api.s3.wire import Call, Header, Reply
 
 
 async def put_object(call: Call, store: Store) -> Reply:

@@ -1,19 +1,21 @@
-"""The parts of an upload: UploadPart and ListParts. Copied parts are in s3.handlers.copying."""
+"""The parts of an upload: UploadPart and ListParts. Copied parts are in
+objstore_api.s3.handlers.copying.
+"""
 
 from __future__ import annotations
 
 from objects.services.multipart_uploads import multipart, uploads
 from objects.store import Store
 from objects.values.expiration import abort_headers
-from s3.handlers import drafts
-from s3.handlers.described import encryption_headers
-from s3.handlers.object_write import checksum_echo
-from s3.request.paging import limit
-from s3.request.subject import bucket_name, key_of
-from s3.shapes import multipart as shapes
-from s3.shapes.buckets import Party
-from s3.shapes.names import Encoder
-from s3.wire import Call, Reply, encoded_headers, xml_reply
+from objstore_api.s3.handlers import drafts
+from objstore_api.s3.handlers.described import encryption_headers
+from objstore_api.s3.handlers.object_write import checksum_echo
+from objstore_api.s3.request.paging import limit
+from objstore_api.s3.request.subject import bucket_name, key_of
+from objstore_api.s3.shapes import multipart as shapes
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.names import Encoder
+from objstore_api.s3.wire import Call, Reply, encoded_headers, xml_reply
 
 MAX_PARTS = 1000
 

@@ -5,27 +5,32 @@ from __future__ import annotations
 from collections.abc import Mapping
 from urllib.parse import quote, urlencode, urlsplit
 
-from core import clock, request_context
-from core.errors import EntityTooSmall, InvalidArgument, RequestHeaderSectionTooLarge, StoreError
-from core.io.unannounced import announced
-from core.names import check_key
-from core.observability import metrics
-from core.signing.sigv4_claim import ALGORITHM, parse_timestamp
 from objects.metadata.found import Question
 from objects.services.admission import check_standing
 from objects.services.versions import write
 from objects.store import Store
-from s3.auth import judgement
-from s3.auth.post_policy import FormSignature, PostPolicy
-from s3.handlers import drafts
-from s3.handlers.described import SYSTEM_HEADERS
-from s3.handlers.object_write import stored_reply
-from s3.minio.refusals import refuse_form_fields
-from s3.request.form import Form
-from s3.request.subject import bucket_name, key_of
-from s3.shapes import xml
-from s3.shapes.tagging import parse_object_tags
-from s3.wire import Call, Reply, header, xml_reply
+from objstore_api.s3.auth import judgement
+from objstore_api.s3.auth.post_policy import FormSignature, PostPolicy
+from objstore_api.s3.handlers import drafts
+from objstore_api.s3.handlers.described import SYSTEM_HEADERS
+from objstore_api.s3.handlers.object_write import stored_reply
+from objstore_api.s3.minio.refusals import refuse_form_fields
+from objstore_api.s3.request.form import Form
+from objstore_api.s3.request.subject import bucket_name, key_of
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.tagging import parse_object_tags
+from objstore_api.s3.wire import Call, Reply, header, xml_reply
+from objstore_core.base import clock, request_context
+from objstore_core.base.errors import (
+    EntityTooSmall,
+    InvalidArgument,
+    RequestHeaderSectionTooLarge,
+    StoreError,
+)
+from objstore_core.base.io.unannounced import announced
+from objstore_core.base.names import check_key
+from objstore_core.base.observability import metrics
+from objstore_core.base.signing.sigv4_claim import ALGORITHM, parse_timestamp
 
 # The other request headers must not act on the object: the form's policy does not cover them.
 _KEPT_HEADERS = (

@@ -5,22 +5,29 @@ from copy import copy
 
 import msgspec
 
-from core.errors import ReplicationConfigurationNotFoundError, StoreError
-from core.names import MAX_KEY_BYTES
-from core.observability import metrics
 from objects.services.access_logs.delivery import is_logged
 from objects.store import Store
-from replication import batch_format, framing, protocol, rules
-from replication.manifest import DIGEST_HEADER, PROTOCOL, VERSIONS, VERSIONS_HEADER
-from s3.render import unexpected
-from s3.request.bodies import parsed, read_document
-from s3.request.paging import number
-from s3.request.subject import bucket_of, key_of
-from s3.shapes.replication import parse_replication, replication_result
-from s3.wire import Call, Reply, header, xml_reply
-from s3.worker import bucket_log
+from objstore_api.s3.render import unexpected
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.paging import number
+from objstore_api.s3.request.subject import bucket_of, key_of
+from objstore_api.s3.shapes.replication import parse_replication, replication_result
+from objstore_api.s3.wire import Call, Reply, header, xml_reply
+from objstore_api.s3.worker import bucket_log
+from objstore_core.base.errors import ReplicationConfigurationNotFoundError, StoreError
+from objstore_core.base.names import MAX_KEY_BYTES
+from objstore_core.base.observability import metrics
+from objstore_features.replication.configuration import rules
+from objstore_features.replication.formats import batch_format, framing
+from objstore_features.replication.formats.manifest import (
+    DIGEST_HEADER,
+    PROTOCOL,
+    VERSIONS,
+    VERSIONS_HEADER,
+)
+from objstore_features.replication.receiving import protocol
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("s3.handlers.replication")
 
 _VERSIONS = header(VERSIONS_HEADER.encode(), VERSIONS)
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from objects.services.tiers import restore
 from objects.store import Store
-from s3.handlers.described import version_header
-from s3.request.bodies import read_document
-from s3.request.subject import version_of
-from s3.shapes.restore import parse_days
-from s3.wire import Call, Reply
+from objstore_api.s3.handlers.described import version_header
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import version_of
+from objstore_api.s3.shapes.restore import parse_days
+from objstore_api.s3.wire import Call, Reply
 
 
 async def restore_object(call: Call, store: Store) -> Reply:

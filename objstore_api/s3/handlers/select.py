@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from objects.select.running import EncodedEvents
 from objects.services.versions import select
 from objects.store import Store
 from objects.values import encryption_headers as sse
-from objstore_select.running import EncodedEvents
-from s3.request.bodies import parsed, read_document
-from s3.request.subject import version_of
-from s3.shapes.event_stream import error_frame, event_frames
-from s3.shapes.select import parse_request
-from s3.wire import Call, Reply
+from objstore_api.s3.request.bodies import parsed, read_document
+from objstore_api.s3.request.subject import version_of
+from objstore_api.s3.shapes.event_stream import error_frame, event_frames
+from objstore_api.s3.shapes.select import parse_request
+from objstore_api.s3.wire import Call, Reply
 
 
 async def select_object_content(call: Call, store: Store) -> Reply:

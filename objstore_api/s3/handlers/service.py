@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from core.errors import InvalidArgument
 from objects.services import buckets
 from objects.store import Store
-from s3.request.paging import number, read_token, write_token
-from s3.shapes.buckets import BucketRow, Party, buckets_result
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.request.paging import number, read_token, write_token
+from objstore_api.s3.shapes.buckets import BucketRow, Party, buckets_result
+from objstore_api.s3.wire import Call, Reply, xml_reply
+from objstore_core.base.errors import InvalidArgument
 
 MAX_BUCKETS = 10_000
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from buckets.values import BucketView
 from objects.services import buckets
 from objects.store import Store
-from s3.request.subject import bucket_name
-from s3.wire import Call
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.wire import Call
 
 
 async def shown_bucket(call: Call, store: Store) -> BucketView:

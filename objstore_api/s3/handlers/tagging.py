@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from objects.services.versions import tagging
 from objects.store import Store
-from s3.handlers.described import version_header
-from s3.request.bodies import read_document
-from s3.request.subject import version_of
-from s3.shapes.tagging import parse_object_tags, tagging_result
-from s3.wire import Call, Reply, xml_reply
+from objstore_api.s3.handlers.described import version_header
+from objstore_api.s3.request.bodies import read_document
+from objstore_api.s3.request.subject import version_of
+from objstore_api.s3.shapes.tagging import parse_object_tags, tagging_result
+from objstore_api.s3.wire import Call, Reply, xml_reply
 
 
 async def get_object_tagging(call: Call, store: Store) -> Reply:

@@ -7,7 +7,7 @@ One is needed where another parser has read the head but not the whole body:
   request's body.
 - A body is long: nothing has to be looked for in it, and the parser would copy each piece.
 
-Not here: when one is needed (s3.http.connection).
+Not here: when one is needed (objstore_api.s3.http.connection).
 
 Promise: the body ends where the framing of its own head says, and nowhere else.
 """
@@ -18,7 +18,7 @@ from typing import Protocol
 
 import httptools
 
-from s3.http.exchange import Exchange, Headers
+from objstore_api.s3.http.exchange import Exchange, Headers
 
 # With less to come another parser costs more than it saves.
 _LONG_BYTES = 512 << 10

@@ -1,10 +1,11 @@
 """HTTP/1.1 on one connection: requests come off it, answers go onto it, for any ASGI application.
 
 Here: heads and their limits, back pressure, keep-alive, pipelining, half-closed and lost
-connections, what is no request. Not here: one request and its answer (s3.http.exchange), the
-grammar of HTTP (httptools: it is llhttp; s3.http.raw_target and s3.http.behind_head for the rest),
-what a request means and what refusals say (s3.gateway), all connections of a process
-(s3.http.connections).
+connections, what is no request. Not here: one request and its answer
+(objstore_api.s3.http.exchange), the grammar of HTTP (httptools: it is llhttp;
+objstore_api.s3.http.raw_target and objstore_api.s3.http.behind_head for the rest), what a request
+means and what refusals say (objstore_api.s3.gateway), all connections of a process
+(objstore_api.s3.http.connections).
 
 Everything happens on the loop's thread. A server that parses on threads of its own hands every
 request over several times, and each hand-over costs more than all that is done here (ADR 0011).
@@ -22,8 +23,8 @@ from typing import Protocol, cast
 
 import httptools
 
-from s3.http import behind_head, raw_target, unsent
-from s3.http.exchange import (
+from objstore_api.s3.http import behind_head, raw_target, unsent
+from objstore_api.s3.http.exchange import (
     READ_AHEAD,
     Application,
     Exchange,
@@ -49,7 +50,7 @@ _FRAMING = frozenset({b"content-length", b"transfer-encoding"})
 
 
 class Company(Protocol):
-    """What a connection needs of its process (s3.http.connections)."""
+    """What a connection needs of its process (objstore_api.s3.http.connections)."""
 
     application: Application
     refusing: Application

@@ -1,7 +1,8 @@
 """The connections of one process: made, watched over, and ended together.
 
 Here: how many there may be, how long each may be idle, slow or deaf, and stopping. Not here: one
-connection (s3.http.connection), the processes that listen (objstore_site.processes.gateway).
+connection (objstore_api.s3.http.connection), the processes that listen
+(objstore_site.processes.gateway).
 """
 
 from __future__ import annotations
@@ -9,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from core.io import descriptors
-from s3.http import unsent
-from s3.http.connection import Connection
-from s3.http.exchange import Application, bare_refusal
+from objstore_api.s3.http import unsent
+from objstore_api.s3.http.connection import Connection
+from objstore_api.s3.http.exchange import Application, bare_refusal
+from objstore_core.base.io import descriptors
 
 log = logging.getLogger("s3.connections")
 

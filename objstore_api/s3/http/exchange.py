@@ -1,7 +1,7 @@
 """One request and its answer on a connection: what an ASGI application receives and sends.
 
 Here: the body's pieces on their way in, `100 Continue`, the head and the pieces of the answer on
-their way out. Not here: parsing, the order of answers, time-outs (s3.http.connection).
+their way out. Not here: parsing, the order of answers, time-outs (objstore_api.s3.http.connection).
 
 Promise: an answer without its end breaks the connection; head and body of a small one leave in one
 write; a client that reads slowly slows the application.
@@ -16,8 +16,8 @@ from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import Any, Protocol
 
-from core.io.streams import next_of
-from s3.http.header_names import WIRE_SPELLING
+from objstore_api.s3.http.header_names import WIRE_SPELLING
+from objstore_core.base.io.streams import next_of
 
 log = logging.getLogger("s3.exchange")
 

@@ -1,8 +1,8 @@
 """Request targets that hold bytes beyond ASCII, which the grammar wants escaped.
 
 Here: such a target escaped for the parser, beside what was sent. Not here: when that is done
-(s3.http.connection), whether the bytes are a name (s3.request.target), what was signed
-(core.signing.sigv4).
+(objstore_api.s3.http.connection), whether the bytes are a name (objstore_api.s3.request.target),
+what was signed (objstore_core.base.signing.sigv4).
 
 Promise: nothing else of a request is touched, so the parser judges all of its framing; a target
 keeps its end, since neither blanks nor control characters are part of one here.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from time import monotonic
 
-from core.errors import OperationNotImplemented, StoreError
 from objects.services.reports import availability
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
-from s3.minio import routes
-from s3.request.target import parse_query
-from s3.wire import Call
+from objstore_api.s3.minio import routes
+from objstore_api.s3.request.target import parse_query
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import OperationNotImplemented, StoreError
 
 _REMEMBER_S = 2.0
 

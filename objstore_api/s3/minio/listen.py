@@ -7,13 +7,13 @@ from time import monotonic
 
 import orjson
 
-from core.errors import OperationNotImplemented
-from core.io import progress
 from objects.store import Store
-from objstore_events.listening import listener as listening
-from s3.request.paging import number
-from s3.request.target import all_values
-from s3.wire import Call, Reply
+from objstore_api.s3.request.paging import number
+from objstore_api.s3.request.target import all_values
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base.errors import OperationNotImplemented
+from objstore_core.base.io import progress
+from objstore_features.events.listening import listener as listening
 
 OPERATIONS = frozenset({"ListenBucketNotification", "ListenNotification"})
 # Keeps proxies from closing the connection, and finds clients that have gone.

@@ -8,10 +8,10 @@ from urllib.parse import urlencode
 
 from objects.services.listings import details
 from objects.store import Store
-from objstore_events.minio_records import user_metadata
-from s3.request.subject import bucket_name
-from s3.shapes.xml import element
-from s3.wire import Call
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.shapes.xml import element
+from objstore_api.s3.wire import Call
+from objstore_features.events.minio_records import user_metadata
 
 # A metadata name becomes an element's name, which cannot have every character of a header's.
 _XML_NAME = re.compile(r"[A-Za-z][A-Za-z0-9._-]*")

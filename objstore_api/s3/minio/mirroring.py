@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from core import request_context
-from s3.wire import Call
+from objstore_api.s3.wire import Call
+from objstore_core.base import request_context
 
 _AGENT = re.compile(r"mc-mirror:[\w.-]{1,64}", re.ASCII)
 

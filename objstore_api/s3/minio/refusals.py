@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from core.errors import OperationNotImplemented
-from s3.wire import Call
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import OperationNotImplemented
 
 PREFIX = "x-minio-"
 FORCE_DELETE = "x-minio-force-delete"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from core.errors import OperationNotImplemented
 from objects.services.batches import archives
 from objects.store import Store
 from objects.values.draft import UNCONDITIONAL, Draft
-from s3.minio.refusals import SNOWBALL
-from s3.request.subject import bucket_name
-from s3.wire import Call, Reply
+from objstore_api.s3.minio.refusals import SNOWBALL
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base.errors import OperationNotImplemented
 
 _SWITCH = SNOWBALL.removeprefix("x-amz-meta-")
 _OPTION = "minio-snowball-"

@@ -10,25 +10,25 @@ from typing import Any
 
 from django.db import transaction
 
-from core import request_context
-from core.errors import (
+from objects.store import Store
+from objstore_api.s3.query import iam, iam_absent, iam_policies, sts, wire
+from objstore_api.s3.query.authentication import authenticate, usable
+from objstore_api.s3.query.wire import Parameters, Result
+from objstore_api.s3.wire import Call, Operation, Reply
+from objstore_core.base import request_context
+from objstore_core.base.errors import (
     IDPCommunicationError,
     InvalidAction,
     OperationNotImplemented,
     StoreError,
 )
-from core.io import deadline
-from core.io.streams import read_all
-from core.observability import metrics
-from objects.store import Store
-from s3.query import iam, iam_absent, iam_policies, sts, wire
-from s3.query.authentication import authenticate, usable
-from s3.query.wire import Parameters, Result
-from s3.wire import Call, Operation, Reply
-from tenants.callers import load_caller
-from tenants.iam.actors import Actor, connection_keys, lock_tenant
-from tenants.iam.operations import Keys
-from tenants.principal import Caller
+from objstore_core.base.io import deadline
+from objstore_core.base.io.streams import read_all
+from objstore_core.base.observability import metrics
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam.actors import Actor, connection_keys, lock_tenant
+from objstore_core.tenants.iam.operations import Keys
+from objstore_core.tenants.principal import Caller
 
 MAX_BODY_BYTES = 128 << 10
 ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS | iam_absent.ACTIONS, "sts": sts.ACTIONS}
@@ -126,7 +126,7 @@ async def _verify(token: str) -> Any:
 
 def _oidc() -> Any:
     # Gateways that see no web identity never load the JWT and HTTP libraries.
-    return importlib.import_module("tenants.iam.oidc")
+    return importlib.import_module("objstore_core.tenants.iam.oidc")
 
 
 # `serve` authenticates, because the signature covers the body.

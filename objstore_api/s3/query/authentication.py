@@ -4,22 +4,27 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from core import clock
-from core.errors import (
+from objects.metadata.found import Question
+from objects.services.admission import check_standing
+from objects.store import Store
+from objstore_api.s3.auth.gate import TOKEN
+from objstore_api.s3.request.headers import as_sent
+from objstore_api.s3.wire import Call
+from objstore_core.base import clock
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidClientTokenId,
     InvalidToken,
     MissingAuthenticationToken,
     SignatureDoesNotMatch,
 )
-from core.signing import sigv4, sigv4_claim
-from objects.metadata.found import Question
-from objects.services.admission import check_standing
-from objects.store import Store
-from s3.auth.gate import TOKEN
-from s3.request.headers import as_sent
-from s3.wire import Call
-from tenants.principal import Caller, check_security_token, is_access_key, signing_credential
+from objstore_core.base.signing import sigv4, sigv4_claim
+from objstore_core.tenants.principal import (
+    Caller,
+    check_security_token,
+    is_access_key,
+    signing_credential,
+)
 
 
 async def authenticate(call: Call, store: Store, service: str, body: bytes) -> Caller:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from s3.query import shapes
-from s3.query.shapes import Action
-from s3.query.wire import Parameters, Result
-from tenants.iam import entities, keys, limits, permissions, policies, providers
-from tenants.iam.actors import Actor
-from tenants.iam.entities import HOLDERS, Entity, Holder, noun
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
+from objstore_api.s3.query import shapes
+from objstore_api.s3.query.shapes import Action
+from objstore_api.s3.query.wire import Parameters, Result
+from objstore_core.tenants.iam import entities, keys, limits, permissions, policies, providers
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.entities import HOLDERS, Entity, Holder, noun
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
 
-# This layer does not import `tenants.models`.
+# This layer does not import `objstore_core.tenants.models`.
 User = HOLDERS[0]
 _PROVIDER = noun(OidcProvider)
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from core.errors import NoSuchEntity
-from s3.query.shapes import Action
-from s3.query.wire import Parameters, Result
-from tenants.iam import entities, keys
-from tenants.iam.actors import Actor
-from tenants.iam.models import IamRole
+from objstore_api.s3.query.shapes import Action
+from objstore_api.s3.query.wire import Parameters, Result
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.tenants.iam import entities, keys
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.models import IamRole
 
 # The element that holds each operation's list.
 _OF_USER = {

@@ -7,14 +7,14 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from s3.query import shapes
-from s3.query.shapes import Action
-from s3.query.wire import Parameters, Result
-from tenants.iam import entities, permissions, policies
-from tenants.iam.actors import Actor
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.entities import HOLDERS, Holder, noun
-from tenants.iam.models import ManagedPolicy
+from objstore_api.s3.query import shapes
+from objstore_api.s3.query.shapes import Action
+from objstore_api.s3.query.wire import Parameters, Result
+from objstore_core.tenants.iam import entities, permissions, policies
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.entities import HOLDERS, Holder, noun
+from objstore_core.tenants.iam.models import ManagedPolicy
 
 
 def put_inline(model: type[Holder], actor: Actor, given: Parameters) -> None:

@@ -8,11 +8,11 @@ from urllib.parse import quote
 
 from django.db.models import QuerySet
 
-from core.errors import ValidationError
-from s3.query.wire import Parameters, Result
-from tenants.iam.actors import Actor
-from tenants.iam.entities import Holder, noun
-from tenants.iam.models import IamRole
+from objstore_api.s3.query.wire import Parameters, Result
+from objstore_core.base.errors import ValidationError
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.entities import Holder, noun
+from objstore_core.tenants.iam.models import IamRole
 
 T = TypeVar("T")
 Action = Callable[[Actor, Parameters], Result]
@@ -67,7 +67,9 @@ def page(
 
 
 def page_of_rows(given: Parameters, element: str, rows: QuerySet[Any]) -> dict[str, Any]:
-    """Only the names of the other rows are read; `tenants.iam.limits` bounds their number."""
+    """Only the names of the other rows are read; `objstore_core.tenants.iam.limits` bounds their
+    number.
+    """
     names, continuation = page(given, rows.values_list("name", flat=True), str)
     found = {row.name: row for row in rows.filter(name__in=names)}
     return {element: [summary(found[name]) for name in names if name in found], **continuation}

@@ -6,13 +6,13 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from core.errors import ValidationError
-from s3.query.shapes import Action
-from s3.query.wire import Parameters, Result
-from tenants.iam import sessions
-from tenants.iam.actors import Actor
-from tenants.iam.operations import Keys
-from tenants.iam.session_tags import SessionTags
+from objstore_api.s3.query.shapes import Action
+from objstore_api.s3.query.wire import Parameters, Result
+from objstore_core.base.errors import ValidationError
+from objstore_core.tenants.iam import sessions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.operations import Keys
+from objstore_core.tenants.iam.session_tags import SessionTags
 
 # MinIO's users give tools that demand an ARN one such as `arn:xxx:xxx:xxx:xxxx`. Any other wrong
 # ARN stays an error, so that a typing mistake does not yield the caller's own permissions.

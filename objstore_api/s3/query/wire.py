@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import parse_qsl
 
-from core.errors import RateLimited, StoreError, ValidationError
-from s3.shapes import xml
-from s3.wire import Header, Reply
-from tenants.iam.limits import is_storable
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.wire import Header, Reply
+from objstore_core.base.errors import RateLimited, StoreError, ValidationError
+from objstore_core.tenants.iam.limits import is_storable
 
 MAX_PARAMETERS = 500
 NAMESPACES = {

@@ -10,17 +10,17 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
-from core.errors import (
+from objects.values.validation import content_md5
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import (
     BadDigest,
     EntityTooLarge,
     InvalidRequest,
     MalformedXML,
 )
-from core.hashing import checksums
-from core.io.streams import read_all
-from objects.values.validation import content_md5
-from s3.shapes import xml
-from s3.wire import Call
+from objstore_core.base.hashing import checksums
+from objstore_core.base.io.streams import read_all
 
 T = TypeVar("T")
 _LONG = 64 << 10

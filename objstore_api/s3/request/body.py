@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from core.errors import XAmzContentSHA256Mismatch
-from core.io.incoming import Incoming
-from core.io.streams import EMPTY, SMALL, Body
+from objstore_core.base.errors import XAmzContentSHA256Mismatch
+from objstore_core.base.io.incoming import Incoming
+from objstore_core.base.io.streams import EMPTY, SMALL, Body
 
 
 class Hashed:

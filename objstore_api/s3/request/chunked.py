@@ -1,8 +1,8 @@
 """The aws-chunked framing of request bodies: signed, unsigned, with and without trailer.
 
 Here: an incremental decoder that verifies as it goes, and the body that reads through it.
-Not here: which framing a request uses (s3.request.framing), comparing the trailer's checksum with
-the bytes (objects).
+Not here: which framing a request uses (objstore_api.s3.request.framing), comparing the trailer's
+checksum with the bytes (objects).
 
 Promise: when the end is reported, every chunk signature, the zero chunk, the decoded length, the
 trailer and its signature have been verified. Any other shape of the framing is refused.
@@ -14,15 +14,15 @@ import asyncio
 from collections import deque
 from hashlib import sha256
 
-from core.errors import (
+from objstore_core.base.errors import (
     IncompleteBody,
     InvalidChunkSizeError,
     MalformedTrailerError,
     SignatureDoesNotMatch,
 )
-from core.hashing import checksums
-from core.io.streams import Body, next_of
-from core.signing import sigv4, sigv4_claim
+from objstore_core.base.hashing import checksums
+from objstore_core.base.io.streams import Body, next_of
+from objstore_core.base.signing import sigv4, sigv4_claim
 
 MIN_CHUNK = 8192
 _MAX_LINE = 4096

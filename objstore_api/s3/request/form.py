@@ -5,9 +5,13 @@ from __future__ import annotations
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
-from core.errors import InvalidArgument, MalformedPOSTRequest, MaxPostPreDataLengthExceeded
-from core.io.streams import Body
-from core.names import MAX_KEY_BYTES
+from objstore_core.base.errors import (
+    InvalidArgument,
+    MalformedPOSTRequest,
+    MaxPostPreDataLengthExceeded,
+)
+from objstore_core.base.io.streams import Body
+from objstore_core.base.names import MAX_KEY_BYTES
 
 MAX_PREAMBLE_BYTES = 64 << 10
 _STEP_BYTES = 4 << 10

@@ -1,7 +1,8 @@
 """From headers to body: how long it is, how it is framed, what it must hash to.
 
 Here: Content-Length, Transfer-Encoding, the modes of `x-amz-content-sha256`, announced trailers.
-Not here: reading (core.io.incoming, s3.request.chunked), authentication (s3.auth.gate).
+Not here: reading (objstore_core.base.io.incoming, objstore_api.s3.request.chunked), authentication
+(objstore_api.s3.auth.gate).
 
 Called after the gate: only then is the first byte read, which is what answers `Expect`.
 """
@@ -10,22 +11,22 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from core.config import Limits
-from core.errors import (
+from objects.values.validation import check_size
+from objstore_api.s3.request.body import Hashed, check_payload, unwanted
+from objstore_api.s3.request.chunked import ChunkedBody, Decoder
+from objstore_api.s3.wire import Call
+from objstore_core.base.config import Limits
+from objstore_core.base.errors import (
     InvalidRequest,
     MalformedTrailerError,
     MissingContentLength,
     OperationNotImplemented,
 )
-from core.hashing import checksums
-from core.io.incoming import Incoming, Receive, Watch, gathered
-from core.io.streams import EMPTY, Body
-from core.io.unannounced import announced
-from core.signing import sigv4
-from objects.values.validation import check_size
-from s3.request.body import Hashed, check_payload, unwanted
-from s3.request.chunked import ChunkedBody, Decoder
-from s3.wire import Call
+from objstore_core.base.hashing import checksums
+from objstore_core.base.io.incoming import Incoming, Receive, Watch, gathered
+from objstore_core.base.io.streams import EMPTY, Body
+from objstore_core.base.io.unannounced import announced
+from objstore_core.base.signing import sigv4
 
 _STREAMING = {
     # mode -> (chunks are signed, a trailer follows)

@@ -1,16 +1,16 @@
 """The headers of a request: one text for each name, and which of them a handler gets to see.
 
 Here: joining what came in several lines, the limit of their size, dropping names of ours. Not here:
-what single headers mean (s3.handlers.drafts, objects.values.conditions), what of them is signed
-(s3.auth.gate).
+what single headers mean (objstore_api.s3.handlers.drafts, objects.values.conditions), what of them
+is signed (objstore_api.s3.auth.gate).
 """
 
 from __future__ import annotations
 
 from collections import Counter
 
-from core.errors import InvalidRequest, RequestHeaderSectionTooLarge
-from s3.wire import Call, Header
+from objstore_api.s3.wire import Call, Header
+from objstore_core.base.errors import InvalidRequest, RequestHeaderSectionTooLarge
 
 # Two of these name one request differently to two readers.
 _ONCE = frozenset({"host", "content-length", "transfer-encoding"})

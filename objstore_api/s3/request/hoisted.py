@@ -8,11 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from core.errors import InvalidArgument
-from core.hashing import checksums
-from core.signing import sigv4_claim
-from s3.request.headers import drop_empty
-from s3.wire import Call
+from objstore_api.s3.request.headers import drop_empty
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.hashing import checksums
+from objstore_core.base.signing import sigv4_claim
 
 _AMZ = "x-amz-"
 _V2_HEADERS = frozenset(("content-md5", "content-type"))

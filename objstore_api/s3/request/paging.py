@@ -4,7 +4,7 @@ import base64
 import binascii
 from collections.abc import Mapping
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 
 _MAX = 2**31 - 1
 # More digits than any number of ours has; int() of a long text costs the square of its length.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from objects.values.lock_state import BYPASS
-from s3.wire import Call
+from objstore_api.s3.wire import Call
 
 if TYPE_CHECKING:
     from buckets.values import BucketView

@@ -13,8 +13,8 @@ from collections.abc import Callable
 from functools import lru_cache
 from urllib.parse import unquote_to_bytes
 
-from core.errors import AuthorizationQueryParametersError, InvalidArgument, InvalidURI
-from core.names import check_bucket_name, check_key
+from objstore_core.base.errors import AuthorizationQueryParametersError, InvalidArgument, InvalidURI
+from objstore_core.base.names import check_bucket_name, check_key
 
 _HEX = frozenset(b"0123456789abcdefABCDEF")
 _PERCENT = ord("%")

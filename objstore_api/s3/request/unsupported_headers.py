@@ -1,15 +1,15 @@
 """Documented request headers that would change an operation's result, and that we lack.
 
 Those of encryption, object lock, appends and conditional writes are refused by
-`s3.handlers.drafts`, in its one pass over a write's headers.
+`objstore_api.s3.handlers.drafts`, in its one pass over a write's headers.
 """
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from core.errors import OperationNotImplemented
-from s3.wire import Call, Handler, Reply
+from objstore_api.s3.wire import Call, Handler, Reply
+from objstore_core.base.errors import OperationNotImplemented
 
 
 class UnsupportedHeader(NamedTuple):

@@ -2,9 +2,9 @@
 
 from buckets.configuration.access import PublicAccessBlock
 from buckets.configuration.cors import CorsConfiguration, CorsRule
-from core.errors import MalformedXML
-from s3.shapes import xml
-from s3.shapes.xml import element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.xml import element
+from objstore_core.base.errors import MalformedXML
 
 _FLAGS = {
     "BlockPublicAcls": "block_public_acls",

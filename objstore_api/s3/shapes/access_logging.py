@@ -1,10 +1,10 @@
 """A bucket's logging status as XML."""
 
 from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
-from core.errors import MalformedXML
-from s3.shapes import xml
-from s3.shapes.rules import group, section
-from s3.shapes.xml import element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, section
+from objstore_api.s3.shapes.xml import element
+from objstore_core.base.errors import MalformedXML
 
 _FORMAT = "TargetObjectKeyFormat"
 

@@ -4,10 +4,10 @@ from collections.abc import Mapping
 
 from buckets.configuration.acl import GROUPS, PERMISSIONS, Grant, check_permissions
 from buckets.grantees import AclDescription, RequestedGrant
-from core.errors import InvalidArgument, MalformedACLError, MalformedXML
-from s3.shapes import xml
-from s3.shapes.buckets import Party
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import InvalidArgument, MalformedACLError, MalformedXML
 
 GRANT_HEADERS = {f"x-amz-grant-{name.lower().replace('_', '-')}": name for name in PERMISSIONS}
 _HEADER_KINDS = {"id": "id", "uri": "uri", "emailaddress": "email"}

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from s3.shapes import xml
-from s3.shapes.multipart import checksum_elements
-from s3.shapes.xml import element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.multipart import checksum_elements
+from objstore_api.s3.shapes.xml import element
 
 ASKABLE = ("ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize")
 

@@ -5,14 +5,14 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from buckets.configuration.access import OWNERSHIPS
-from core.errors import (
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.tagging import bucket_tags
+from objstore_api.s3.shapes.xml import element, timestamp
+from objstore_core.base.errors import (
     IllegalVersioningConfigurationException,
     MalformedXML,
     OperationNotImplemented,
 )
-from s3.shapes import xml
-from s3.shapes.tagging import bucket_tags
-from s3.shapes.xml import element, timestamp
 
 
 @dataclass(frozen=True, slots=True)

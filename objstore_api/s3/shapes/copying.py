@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from datetime import datetime
 
-from s3.shapes import xml
-from s3.shapes.multipart import checksum_elements
-from s3.shapes.xml import element, timestamp
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.multipart import checksum_elements
+from objstore_api.s3.shapes.xml import element, timestamp
 
 
 def copy_object_result(

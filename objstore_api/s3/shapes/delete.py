@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
-from core.errors import MalformedXML
-from s3.shapes import xml
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import MalformedXML
 
 MAX_ENTRIES = 1000
 # What any size has at most, and what the database still takes for a number.

@@ -1,10 +1,10 @@
 """A bucket's default encryption as XML."""
 
 from buckets.configuration.encryption import ALGORITHMS, BucketEncryption
-from core.errors import MalformedXML
-from s3.shapes import xml
-from s3.shapes.rules import group, section
-from s3.shapes.xml import element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, section
+from objstore_api.s3.shapes.xml import element
+from objstore_core.base.errors import MalformedXML
 
 _ROOT = "ServerSideEncryptionConfiguration"
 _DEFAULT = "ApplyServerSideEncryptionByDefault"

@@ -9,9 +9,9 @@ from __future__ import annotations
 import struct
 import zlib
 
-from core.errors import StoreError
-from objstore_select.events import Event, KeepAlive, Records, Stats
-from s3.shapes import xml
+from objects.select.events import Event, KeepAlive, Records, Stats
+from objstore_api.s3.shapes import xml
+from objstore_core.base.errors import StoreError
 
 _STRING_HEADER = 7
 _FRAMING_BYTES = 16

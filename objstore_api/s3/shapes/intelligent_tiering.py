@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from buckets.access_levels import ARCHIVE, ARCHIVE_TIERS, DEEP_ARCHIVE
 from buckets.configuration.intelligent_tiering import ArchiveRule
-from core.errors import InvalidArgument, MalformedXML
-from s3.shapes import xml
-from s3.shapes.rules import group, number, parse_filter, print_filter
-from s3.shapes.xml import element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, number, parse_filter, print_filter
+from objstore_api.s3.shapes.xml import element
+from objstore_core.base.errors import InvalidArgument, MalformedXML
 
 _ROOT = "IntelligentTieringConfiguration"
 _LEVELS = {access_tier: level for level, access_tier in ARCHIVE_TIERS.items()}

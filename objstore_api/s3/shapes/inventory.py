@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
-from core.errors import InvalidS3DestinationBucket, MalformedXML
-from objstore_inventory.configuration import Report
-from s3.shapes import xml
-from s3.shapes.rules import group, section
-from s3.shapes.xml import element
-from tenants.policy.parser import ARN_PREFIX
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, section
+from objstore_api.s3.shapes.xml import element
+from objstore_core.base.errors import InvalidS3DestinationBucket, MalformedXML
+from objstore_core.tenants.policy.parser import ARN_PREFIX
+from objstore_features.inventory.configuration import Report
 
 _ROOT = "InventoryConfiguration"
 _PARTS = (

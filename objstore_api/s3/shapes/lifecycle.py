@@ -5,10 +5,17 @@ from datetime import date
 from typing import Any
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, Transition
-from core.errors import InvalidArgument, MalformedXML
-from s3.shapes import xml
-from s3.shapes.rules import SIZE_FILTERS, group, number, parse_filter, print_filter, section
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import (
+    SIZE_FILTERS,
+    group,
+    number,
+    parse_filter,
+    print_filter,
+    section,
+)
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import InvalidArgument, MalformedXML
 
 _MIDNIGHT = re.compile(r"([0-9]{4}-[0-9]{2}-[0-9]{2})(T00:00:00(\.0+)?(Z|\+00:?00)?)?")
 _NONCURRENT_TRANSITION = "NoncurrentVersionTransition"

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from objects.values.tier_state import Tiering
-from s3.shapes import xml
-from s3.shapes.buckets import Party
-from s3.shapes.names import Encoder
-from s3.shapes.xml import element, stamp
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.names import Encoder
+from objstore_api.s3.shapes.xml import element, stamp
 
 # key, last modified (`2026-01-31 12:00:00`, perhaps with a fraction, in UTC), ETag, size, storage
 # class, checksum ({"algorithm", "type", "value"})

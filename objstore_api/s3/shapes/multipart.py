@@ -4,12 +4,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.errors import InvalidArgument, MalformedXML
-from core.hashing.checksums import ALGORITHMS
-from s3.shapes import xml
-from s3.shapes.buckets import Party
-from s3.shapes.names import Encoder
-from s3.shapes.xml import Node, element, timestamp
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.names import Encoder
+from objstore_api.s3.shapes.xml import Node, element, timestamp
+from objstore_core.base.errors import InvalidArgument, MalformedXML
+from objstore_core.base.hashing.checksums import ALGORITHMS
 
 MAX_PARTS = 10_000
 CHECKSUM_ELEMENTS = {algorithm: f"Checksum{algorithm}" for algorithm in ALGORITHMS}

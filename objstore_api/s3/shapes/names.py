@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable
 from urllib.parse import quote
 
-from core.errors import InvalidArgument, InvalidRequest
-from s3.shapes.xml import can_hold, escape
+from objstore_api.s3.shapes.xml import can_hold, escape
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
 
 _PLAIN = re.compile(r"[A-Za-z0-9_.~/-]*")
 

@@ -1,9 +1,9 @@
 """Notification rules as XML."""
 
 from buckets.configuration.notifications import NotificationRule, Notifications
-from core.errors import InvalidArgument, OperationNotImplemented
-from s3.shapes import xml
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import InvalidArgument, OperationNotImplemented
 
 _FILTERS = ("prefix", "suffix")
 

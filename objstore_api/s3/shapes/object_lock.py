@@ -1,7 +1,6 @@
 """Object lock as XML: a bucket's configuration, a retention and a legal hold."""
 
 from buckets.configuration.object_lock import MODES, DefaultRetention
-from core.errors import MalformedXML
 from objects.values.lock_state import (
     HOLD_STATUS,
     UNLOCKED,
@@ -10,9 +9,10 @@ from objects.values.lock_state import (
     future_date,
     parse_date,
 )
-from s3.shapes import xml
-from s3.shapes.rules import group, number, section
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, number, section
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import MalformedXML
 
 
 def parse_configuration(body: bytes) -> DefaultRetention | None:

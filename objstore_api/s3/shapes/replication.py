@@ -1,10 +1,10 @@
 """Replication rules as XML."""
 
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
-from core.errors import MalformedXML, OperationNotImplemented
-from s3.shapes import xml
-from s3.shapes.rules import group, number, parse_filter, print_filter, section
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, number, parse_filter, print_filter, section
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import MalformedXML, OperationNotImplemented
 
 _MARKERS = "DeleteMarkerReplication"
 _ENCRYPTION = "EncryptionConfiguration"

@@ -2,8 +2,8 @@
 
 import re
 
-from core.errors import MalformedXML
-from s3.shapes.xml import parse
+from objstore_api.s3.shapes.xml import parse
+from objstore_core.base.errors import MalformedXML
 
 
 def parse_days(body: bytes) -> int | None:

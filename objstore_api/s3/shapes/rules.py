@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from buckets.configuration.tags import tag_dict
-from core.errors import MalformedXML
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes.xml import Node, element
+from objstore_core.base.errors import MalformedXML
 
 SIZE_FILTERS = {
     "size_greater_than": "ObjectSizeGreaterThan",

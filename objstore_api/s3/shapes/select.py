@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from core import errors
-from objstore_select.request import (
+from objects.select.request import (
     CsvInput,
     CsvOutput,
     Input,
@@ -17,7 +16,8 @@ from objstore_select.request import (
     ScanRange,
     SelectRequest,
 )
-from s3.shapes import xml
+from objstore_api.s3.shapes import xml
+from objstore_core.base import errors
 
 _DIALECT = ("FieldDelimiter", "RecordDelimiter", "QuoteCharacter", "QuoteEscapeCharacter")
 _WORDS = ("FileHeaderInfo", "QuoteFields", "Type")

@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping
 
 from buckets.configuration.tags import BucketTags, tag_dict
-from core.errors import MalformedXML
 from objects.values.validation import object_tags
-from s3.shapes import xml
-from s3.shapes.xml import element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.xml import element
+from objstore_core.base.errors import MalformedXML
 
 
 def parse_object_tags(body: bytes) -> dict[str, str]:

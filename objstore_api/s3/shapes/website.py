@@ -1,9 +1,9 @@
 """A bucket's website configuration as XML."""
 
 from buckets.configuration.website import RoutingRule, Website
-from s3.shapes import xml
-from s3.shapes.rules import group, number, section
-from s3.shapes.xml import Node, element
+from objstore_api.s3.shapes import xml
+from objstore_api.s3.shapes.rules import group, number, section
+from objstore_api.s3.shapes.xml import Node, element
 
 _ROOT = "WebsiteConfiguration"
 _REDIRECT_ALL = "RedirectAllRequestsTo"

@@ -1,7 +1,7 @@
 """Reading and writing the XML of S3.
 
 Here: a small tree parser for request bodies and the few functions that print answers.
-Not here: what any document means (s3.shapes).
+Not here: what any document means (objstore_api.s3.shapes).
 
 Promise: a request body with a DTD, an entity of its own, more than 8 MiB, 100,000 elements or ten
 levels is `MalformedXML`. What is printed is well formed for every key that XML can carry at all:
@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from typing import NoReturn
 from xml.parsers import expat
 
-from core.errors import MalformedXML, OperationNotImplemented
+from objstore_core.base.errors import MalformedXML, OperationNotImplemented
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 # A thousand keys to delete may have 1,024 bytes each, and an `&` is written with five.

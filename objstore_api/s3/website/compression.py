@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from objects.metadata.found import VersionView
 from objects.services.versions.read import Readable
 from objects.store import Store
-from s3.wire import Call
+from objstore_api.s3.wire import Call
 
 MIN_BYTES, MAX_BYTES = 256, 8 << 20
 CACHE_BYTES = 16 << 20

@@ -11,8 +11,17 @@ from http import HTTPStatus
 from urllib.parse import quote
 
 from buckets.configuration.website import RoutingRule, Website
-from core.config import Websites
-from core.errors import (
+from objects.access.requester import Requester
+from objects.metadata.found import Question
+from objects.services.versions import read
+from objects.store import Store
+from objstore_api.s3.handlers import cors
+from objstore_api.s3.request.subject import bucket_name
+from objstore_api.s3.request.target import Hosts, decode
+from objstore_api.s3.website import pages
+from objstore_api.s3.wire import Call, Header, Operation, Reply, header
+from objstore_core.base.config import Websites
+from objstore_core.base.errors import (
     AccessDenied,
     MethodNotAllowed,
     NoSuchBucket,
@@ -20,16 +29,7 @@ from core.errors import (
     NoSuchWebsiteConfiguration,
     StoreError,
 )
-from core.names import check_key
-from objects.access.requester import Requester
-from objects.metadata.found import Question
-from objects.services.versions import read
-from objects.store import Store
-from s3.handlers import cors
-from s3.request.subject import bucket_name
-from s3.request.target import Hosts, decode
-from s3.website import pages
-from s3.wire import Call, Header, Operation, Reply, header
+from objstore_core.base.names import check_key
 
 _PATH_SAFE = "/!$&'()*+,;=:@"
 _REDIRECT = "x-amz-website-redirect-location"

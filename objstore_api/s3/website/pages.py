@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import mimetypes
 
-from core import clock
-from core.ranges import ByteRange, content_range, parse_range
 from objects.metadata.found import VersionView
 from objects.services.versions.read import Readable
 from objects.store import Store
 from objects.values.conditions import judge_read, still_applies, told_date
-from s3.website import compression
-from s3.wire import Call, Reply, header
+from objstore_api.s3.website import compression
+from objstore_api.s3.wire import Call, Reply, header
+from objstore_core.base import clock
+from objstore_core.base.ranges import ByteRange, content_range, parse_range
 
 _PASSED_ON = ("content-disposition", "content-encoding", "content-language", "expires")
 _BINARY = "application/octet-stream"

@@ -6,11 +6,11 @@ import re
 from time import monotonic
 
 from buckets.values import BucketView
-from core.errors import StoreError
 from objects.access_logs.records import Record
 from objects.services.access_logs import recording
 from objects.store import Store
-from s3.wire import Call, Reply
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base.errors import StoreError
 
 # Where S3's name is not the method and the subresource.
 _OPERATIONS = {

@@ -1,9 +1,9 @@
 """Describes a failed S3 request for the dashboard."""
 
-from activity.explanations import explain
-from activity.recorder import Failure
-from core.errors import StoreError
-from s3.wire import Call
+from objstore_api.s3.wire import Call
+from objstore_core.base.errors import StoreError
+from objstore_features.activity.explanations import explain
+from objstore_features.activity.recorder import Failure
 
 # These are listed for the key that the request named, although it was not authenticated.
 _KEY_ERRORS = frozenset(

@@ -8,13 +8,13 @@ from time import monotonic
 
 import psycopg
 
-from core.config import config
-from core.db.pools import Lanes
-from core.db.standbys import MAX_WAIT_S, MAX_WAIT_WITH_FAILOVER_S, StandbyWaits
-from core.errors import QuorumNotMet, RequestStalled, StoreError
 from objects.services.reports.readiness import Readiness
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.db.standbys import MAX_WAIT_S, MAX_WAIT_WITH_FAILOVER_S, StandbyWaits
+from objstore_core.base.errors import QuorumNotMet, RequestStalled, StoreError
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("s3.worker.write_health")
 
 MIN_FAILURES = 3
 _CHECK_EVERY_S = 2.0

@@ -6,10 +6,10 @@ from objects.services.containers import accounts
 from objects.services.containers.accounts import ContainerEntry
 from objects.services.containers.containers import ListQuery
 from objects.store import Store
-from objstore_swift import listings
-from objstore_swift.capabilities import STORAGE_POLICY
-from objstore_swift.request import Request
-from objstore_swift.response import Response, timestamp
+from objstore_api.swift import listings
+from objstore_api.swift.capabilities import STORAGE_POLICY
+from objstore_api.swift.request import Request
+from objstore_api.swift.response import Response, timestamp
 
 
 async def get(request: Request, store: Store) -> Response:

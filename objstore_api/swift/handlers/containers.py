@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from core.errors import InvalidArgument
 from objects.services import buckets
 from objects.services.containers import containers
 from objects.services.containers.containers import Changes, Container, ListedObject
 from objects.store import Store
 from objects.values.conditions import told_date
 from objects.values.swift_headers import ETAG_SUFFIX, StaticSummary
-from objstore_swift import listings
-from objstore_swift.capabilities import STORAGE_POLICY
-from objstore_swift.request import Request, header_text, header_value
-from objstore_swift.response import Response, timestamp, written_at
+from objstore_api.swift import listings
+from objstore_api.swift.capabilities import STORAGE_POLICY
+from objstore_api.swift.request import Request, header_text, header_value
+from objstore_api.swift.response import Response, timestamp, written_at
+from objstore_core.base.errors import InvalidArgument
 
 
 async def head(request: Request, store: Store) -> Response:

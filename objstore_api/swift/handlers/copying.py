@@ -6,8 +6,6 @@ from contextlib import aclosing
 from dataclasses import replace
 from urllib.parse import quote
 
-from core import clock
-from core.errors import InvalidArgument, NoSuchKey, PreconditionFailed
 from objects.access.requester import Requester
 from objects.services import copy, other_cells
 from objects.services.containers import accounts, containers, manifests
@@ -20,10 +18,12 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.conditions import READ_HEADERS, judge_source, told_date
 from objects.values.draft import Draft
-from objstore_swift import object_headers, whole_segments
-from objstore_swift.handlers import reading, writing
-from objstore_swift.request import ACCOUNT_PREFIX, Request, decoded_path, is_true
-from objstore_swift.response import Response
+from objstore_api.swift import object_headers, whole_segments
+from objstore_api.swift.handlers import reading, writing
+from objstore_api.swift.request import ACCOUNT_PREFIX, Request, decoded_path, is_true
+from objstore_api.swift.response import Response
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument, NoSuchKey, PreconditionFailed
 
 _REDIRECT = "x-amz-website-redirect-location"
 

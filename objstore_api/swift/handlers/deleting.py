@@ -6,8 +6,16 @@ import asyncio
 from collections import Counter
 
 from buckets import directory
-from core import namespace
-from core.errors import (
+from objects.access.requester import Requester
+from objects.services import buckets, other_cells
+from objects.services.containers import containers, manifests, updates
+from objects.store import Store
+from objstore_api.swift import reports, whole_segments
+from objstore_api.swift.capabilities import MAX_BULK_DELETES
+from objstore_api.swift.request import Request, decoded_path
+from objstore_api.swift.response import Response, status_line, status_of
+from objstore_core.base import namespace
+from objstore_core.base.errors import (
     AccessDenied,
     EntityTooLarge,
     InvalidArgument,
@@ -15,16 +23,8 @@ from core.errors import (
     NoSuchKey,
     StoreError,
 )
-from core.io import progress
-from core.io.streams import read_all
-from objects.access.requester import Requester
-from objects.services import buckets, other_cells
-from objects.services.containers import containers, manifests, updates
-from objects.store import Store
-from objstore_swift import reports, whole_segments
-from objstore_swift.capabilities import MAX_BULK_DELETES
-from objstore_swift.request import Request, decoded_path
-from objstore_swift.response import Response, status_line, status_of
+from objstore_core.base.io import progress
+from objstore_core.base.io.streams import read_all
 
 _MAX_BODY_BYTES = 16 << 20
 _AT_ONCE = 64

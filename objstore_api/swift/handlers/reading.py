@@ -7,15 +7,6 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from core.errors import (
-    AccessDenied,
-    InvalidArgument,
-    InvalidRange,
-    NoSuchKey,
-    SegmentUnavailable,
-    StoreError,
-)
-from core.ranges import ByteRange, content_range
 from objects.access.requester import Requester
 from objects.metadata.found import VersionView
 from objects.services.containers import manifests
@@ -25,10 +16,19 @@ from objects.services.versions.read import Readable
 from objects.store import Store
 from objects.values.conditions import judge_read, still_applies, told_date
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, STATIC, StaticSummary
-from objstore_cdn.cacheability import is_shareable
-from objstore_swift import ranges, whole_segments
-from objstore_swift.request import Request
-from objstore_swift.response import Response, timestamp, written_at
+from objstore_api.swift import ranges, whole_segments
+from objstore_api.swift.request import Request
+from objstore_api.swift.response import Response, timestamp, written_at
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidArgument,
+    InvalidRange,
+    NoSuchKey,
+    SegmentUnavailable,
+    StoreError,
+)
+from objstore_core.base.ranges import ByteRange, content_range
+from objstore_features.cdn.cacheability import is_shareable
 
 # Unlike S3, Swift answers 304 to a date in the future too.
 _END_OF_TIME = datetime.max.replace(tzinfo=UTC)

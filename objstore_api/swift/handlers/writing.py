@@ -9,9 +9,6 @@ from collections.abc import AsyncGenerator, Awaitable, Sequence
 import msgspec
 
 from buckets.configuration.encryption import SSE_KMS, BucketEncryption
-from core.errors import BadDigest, InvalidArgument, InvalidSegments, StoreError
-from core.io.streams import Body, read_all
-from core.names import is_hex
 from objects.services.containers import manifests, updates
 from objects.services.containers.manifests import Entry
 from objects.services.large_objects.segments import MAX_MANIFEST_BYTES
@@ -20,10 +17,20 @@ from objects.store import Store
 from objects.values.conditions import told_date
 from objects.values.draft import Draft, Written
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX
-from objstore_swift import object_headers, reports
-from objstore_swift.capabilities import HEARTBEAT_S
-from objstore_swift.request import Request, is_true
-from objstore_swift.response import Generated, Piece, Response, message_of, status_line, status_of
+from objstore_api.swift import object_headers, reports
+from objstore_api.swift.capabilities import HEARTBEAT_S
+from objstore_api.swift.request import Request, is_true
+from objstore_api.swift.response import (
+    Generated,
+    Piece,
+    Response,
+    message_of,
+    status_line,
+    status_of,
+)
+from objstore_core.base.errors import BadDigest, InvalidArgument, InvalidSegments, StoreError
+from objstore_core.base.io.streams import Body, read_all
+from objstore_core.base.names import is_hex
 
 # Swift's wording, which its clients may compare.
 _EXPLANATIONS = {

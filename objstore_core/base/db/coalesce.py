@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from typing import Generic, TypeVar
 
-from core.errors import SlowDown
+from objstore_core.base.errors import SlowDown
 
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")

@@ -13,8 +13,8 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from core.config import Database
-from core.errors import ConfigurationError
+from objstore_core.base.config import Database
+from objstore_core.base.errors import ConfigurationError
 
 Connection = psycopg.Connection[tuple[Any, ...]]
 Session = Mapping[str, str | int]
@@ -108,7 +108,7 @@ def reapply_options(options: str) -> tuple[str, list[list[str]]]:
 
 
 def of_data_path(settings: Database, name: str) -> str:
-    """For the connections of `core.db.pools`; `name` is what the server shows."""
+    """For the connections of `objstore_core.base.db.pools`; `name` is what the server shows."""
     required: Session = {
         **DURABLE_COMMITS,
         "lock_timeout": int(settings.lock_timeout_s * 1000),

@@ -24,12 +24,12 @@ from psycopg.adapt import AdaptersMap
 from psycopg.pq import ExecStatus, TransactionStatus
 from psycopg.types.json import set_json_dumps, set_json_loads
 
-from core.config import Database
-from core.db.conninfo import of_data_path, reapply_options
-from core.db.failover import RETRY_EVERY_S, Outage
-from core.db.prepared import Prepared
-from core.db.primary import connect_to_first, split_hosts
-from core.errors import DatabaseUnavailable, SlowDown, UnknownOutcome
+from objstore_core.base.config import Database
+from objstore_core.base.db.conninfo import of_data_path, reapply_options
+from objstore_core.base.db.failover import RETRY_EVERY_S, Outage
+from objstore_core.base.db.prepared import Prepared
+from objstore_core.base.db.primary import connect_to_first, split_hosts
+from objstore_core.base.errors import DatabaseUnavailable, SlowDown, UnknownOutcome
 
 LOOKUP, COMMIT, WAITING = "lookup", "commit", "waiting"
 LISTING, MISC = "listing", "misc"

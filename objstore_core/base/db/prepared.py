@@ -1,9 +1,9 @@
 """One prepared statement on one connection, with as little between us and libpq as will do.
 
 Here: preparing once, sending parameters already in text form, waiting for the answer, rows as
-tuples. Not here: connections and what a lost one means (core.db.pools). psycopg's own cursors do
-all this for any statement; the two statements every request waits for are worth doing it for
-themselves: an eighth of the client's time at one question per batch.
+tuples. Not here: connections and what a lost one means (objstore_core.base.db.pools). psycopg's own
+cursors do all this for any statement; the two statements every request waits for are worth doing it
+for themselves: an eighth of the client's time at one question per batch.
 
 Promise: an error of the server is raised as psycopg's class for its SQLSTATE; a connection that is
 lost raises `psycopg.OperationalError` without one.

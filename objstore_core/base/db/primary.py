@@ -8,7 +8,7 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from core.db.failover import RETRY_EVERY_S
+from objstore_core.base.db.failover import RETRY_EVERY_S
 
 Connection = psycopg.AsyncConnection[tuple[Any, ...]]
 

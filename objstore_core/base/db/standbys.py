@@ -7,11 +7,11 @@ import re
 from dataclasses import dataclass
 from datetime import datetime
 
-from core import clock
-from core.db.pools import LISTING, Lanes
-from core.wording import counted
+from objstore_core.base import clock
+from objstore_core.base.db.pools import LISTING, Lanes
+from objstore_core.base.wording import counted
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("core.db.standbys")
 
 MAX_WAIT_S = 10.0
 # A terminated commit becomes visible. Where failovers are automatic, a primary that is cut off must

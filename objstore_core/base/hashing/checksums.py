@@ -19,7 +19,7 @@ import crc32c as _crc32c
 import xxhash
 from awscrt import checksums as _crt
 
-from core.errors import InvalidRequest
+from objstore_core.base.errors import InvalidRequest
 
 # Name -> digest length in bytes, in the order S3 lists them.
 ALGORITHMS = {

@@ -19,7 +19,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from core.config import environment
+from objstore_core.base.config import environment
 
 LANES = 8
 _BLOCK = 64
@@ -121,9 +121,9 @@ def kernel() -> Kernel:
         raise Unusable("the optional extra fast-md5 (llvmlite) is not installed")
     try:
         compiled = subprocess.run(
-            [sys.executable, "-m", "core.hashing.md5_kernel"],
-            # The working directory must come first on its path, before any other `core`.
-            cwd=Path(__file__).parents[2],
+            [sys.executable, "-m", "objstore_core.base.hashing.md5_kernel"],
+            # In a checkout, the working directory is how it finds our packages.
+            cwd=Path(__file__).parents[3],
             env=environment({"PYTHONSAFEPATH": ""}),
             capture_output=True,
             timeout=_PATIENCE_S,

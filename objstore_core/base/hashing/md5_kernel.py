@@ -18,7 +18,7 @@ import sys
 import llvmlite.binding as llvm
 from llvmlite import ir
 
-from core.hashing.md5 import LANES, Kernel, Unusable
+from objstore_core.base.hashing.md5 import LANES, Kernel, Unusable
 
 BYTE, WORD, COUNT, ADDRESS = ir.IntType(8), ir.IntType(32), ir.IntType(64), ir.PointerType()
 # One word of each stream.

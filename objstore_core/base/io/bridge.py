@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 import uvloop
 
-from core.errors import DeadlineExceeded
+from objstore_core.base.errors import DeadlineExceeded
 
 Result = TypeVar("Result")
 

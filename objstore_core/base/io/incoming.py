@@ -12,9 +12,9 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
-from core.errors import IncompleteBody, RequestTimeout
-from core.io import progress
-from core.io.streams import SMALL, Body, Whole
+from objstore_core.base.errors import IncompleteBody, RequestTimeout
+from objstore_core.base.io import progress
+from objstore_core.base.io.streams import SMALL, Body, Whole
 
 Receive = Callable[[], Awaitable[dict[str, Any]]]
 

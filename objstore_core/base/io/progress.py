@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from time import monotonic
 from typing import Any
 
-from core.errors import RequestStalled
+from objstore_core.base.errors import RequestStalled
 
 _current: ContextVar[Watched | None] = ContextVar("progress", default=None)
 

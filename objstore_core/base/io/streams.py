@@ -1,7 +1,8 @@
 """Bodies: bytes on their way in.
 
 Here: the interface every verb reads from, and the body that is already in memory.
-Not here: where the bytes come from (core.io.incoming, s3.request.chunked).
+Not here: where the bytes come from (objstore_core.base.io.incoming,
+objstore_api.s3.request.chunked).
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Protocol
 
-from core.errors import EntityTooLarge
+from objstore_core.base.errors import EntityTooLarge
 
 PIECE = 1 << 20
 # A body up to this size is read into memory before anything else is done with it.

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any, cast
 
-from core.errors import EntityTooLarge, InvalidRequest, OperationNotImplemented
-from core.io.streams import PIECE
+from objstore_core.base.errors import EntityTooLarge, InvalidRequest, OperationNotImplemented
+from objstore_core.base.io.streams import PIECE
 
 # For one entry, with its long names and extended attributes.
 MAX_HEADER_BYTES = 64 << 10

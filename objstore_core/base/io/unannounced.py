@@ -15,8 +15,8 @@ from typing import IO
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
-from core.errors import EntityTooLarge, IncompleteBody
-from core.io.streams import PIECE, Body, Whole
+from objstore_core.base.errors import EntityTooLarge, IncompleteBody
+from objstore_core.base.io.streams import PIECE, Body, Whole
 
 
 async def announced(body: Body, *, expected: int | None, limit: int, directory: Path) -> Body:

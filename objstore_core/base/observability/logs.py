@@ -12,7 +12,7 @@ from typing import IO, Any
 
 import orjson
 
-from core import clock
+from objstore_core.base import clock
 
 _STANDARD = frozenset(logging.makeLogRecord({}).__dict__) | {"message", "asctime", "taskName"}
 

@@ -31,9 +31,9 @@ from prometheus_client import generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.registry import Collector
 
-from core import clock
-from core.config import config
-from core.observability.peers import Peers
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.observability.peers import Peers
 
 Labels = tuple[str, ...]
 Numbers = dict[str, dict[Labels, Any]]

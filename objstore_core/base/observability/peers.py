@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 import orjson
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("core.observability.peers")
 
 Rows = dict[str, list[Any]]
 

@@ -1,7 +1,7 @@
 """The access log: one JSON line per request, gathered and written in one go.
 
 Here: the lines, and the thread that writes them, so that whoever reads them slowly stops nobody
-else. Not here: the logging of events (core.observability.logs).
+else. Not here: the logging of events (objstore_core.base.observability.logs).
 
 Promise: lines leave in the order of their requests' ends. A line is never flushed for one request
 alone; up to a quarter of a second of them is lost with the process. While `WAITING_BYTES` of them
@@ -20,8 +20,8 @@ from typing import Any, Protocol
 
 import orjson
 
-from core import clock
-from core.errors import StoreError
+from objstore_core.base import clock
+from objstore_core.base.errors import StoreError
 
 _WRITE_EVERY_S = 0.25
 _WRITE_FROM = 512

@@ -1,1 +1,3 @@
-"""How settings are read: values, files, flags and their precedence. `core.config` lists them."""
+"""How settings are read: values, files, flags and their precedence. `objstore_core.base.config`
+lists them.
+"""

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import yaml
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 
 MAX_SIZE_BYTES = 64 << 10
 # The document, a section, and a list as the value of a setting.

@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import argparse
 
-from core.config import apply_flags, settings
-from core.errors import ConfigurationError
-from core.settings.sources import CONFIG_VARIABLE, RawValue, normalize_key, unknown_setting
+from objstore_core.base.config import apply_flags, settings
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings.sources import (
+    CONFIG_VARIABLE,
+    RawValue,
+    normalize_key,
+    unknown_setting,
+)
 
 # Flag and the key of its setting. Secrets have no flag: command lines are visible to other users.
 FLAGS = {

@@ -17,7 +17,7 @@ import redis
 import redis.asyncio
 from redis.connection import parse_url
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 
 _TRANSPORT_OPTIONS = {
     "client_name",

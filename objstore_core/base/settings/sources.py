@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from core.settings.file import read_entries
+from objstore_core.base.settings.file import read_entries
 
 CONFIG_VARIABLE = "OBJSTORE_CONFIG"
 # An empty variable is an unset one, except for these: deployments rely on it meaning "false",

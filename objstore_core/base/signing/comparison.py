@@ -6,7 +6,7 @@ import hashlib
 import re
 from typing import NamedTuple
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 
 MAX_PASTED_LENGTH = 100_000
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from urllib.parse import unquote_to_bytes
 
-from core.errors import AccessDenied, InvalidArgument, SignatureDoesNotMatch
+from objstore_core.base.errors import AccessDenied, InvalidArgument, SignatureDoesNotMatch
 
 SCHEME = "AWS "
 QUERY_FIELDS = ("AWSAccessKeyId", "Signature", "Expires")

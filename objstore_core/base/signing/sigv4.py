@@ -1,8 +1,8 @@
 """Signature Version 4, pure: from raw bytes to yes or no.
 
 Here: the canonical request, keys, chunk and trailer signatures. Not here: what a request says of
-its signature (core.signing.sigv4_claim), which requests need what (s3.auth.gate), the clock, any
-look-up.
+its signature (objstore_core.base.signing.sigv4_claim), which requests need what
+(objstore_api.s3.auth.gate), the clock, any look-up.
 
 Everything is computed from the raw path, query and header bytes: what was signed is what is routed.
 Clients that send a target spelled otherwise than they signed it are understood.
@@ -17,9 +17,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 from urllib.parse import unquote_to_bytes
 
-from core.errors import SignatureDoesNotMatch
-from core.hashing.checksums import EMPTY_SHA256
-from core.signing.sigv4_claim import ALGORITHM, Claim
+from objstore_core.base.errors import SignatureDoesNotMatch
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.signing.sigv4_claim import ALGORITHM, Claim
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
 STREAMING = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"

@@ -1,7 +1,8 @@
 """What a request says about its signature: who made it, over what, when.
 
 Here: the `Authorization` header and the presigned query taken apart, and their times. Not here:
-whether the signature holds (core.signing.sigv4), whether the claim is allowed (s3.auth.gate).
+whether the signature holds (objstore_core.base.signing.sigv4), whether the claim is allowed
+(objstore_api.s3.auth.gate).
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import re
 import time
 from collections.abc import Mapping
 
-from core.errors import (
+from objstore_core.base.errors import (
     AuthorizationHeaderMalformed,
     AuthorizationQueryParametersError,
     StoreError,

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from datetime import datetime
 from urllib.parse import urlsplit
 
-from core import clock
-from core.hashing.checksums import EMPTY_SHA256
-from core.signing import sigv4, sigv4_claim
+from objstore_core.base import clock
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.signing import sigv4, sigv4_claim
 
 
 class Signer:

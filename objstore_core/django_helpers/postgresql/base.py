@@ -8,9 +8,9 @@ from typing import Any
 import psycopg
 from django.db.backends.postgresql import base
 
-from core.config import config
-from core.db import conninfo
-from core.db.failover import RETRY_EVERY_S, Outage
+from objstore_core.base.config import config
+from objstore_core.base.db import conninfo
+from objstore_core.base.db.failover import RETRY_EVERY_S, Outage
 
 _OUTAGE = Outage()
 

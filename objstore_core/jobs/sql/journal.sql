@@ -1,5 +1,5 @@
 -- Revisions, lineage and pruning. `configuration_table`, `journaled_table` and their trigger functions
--- are only for released migrations: list new tables in journal/registry.py.
+-- are only for released migrations: list new tables in storage_nodes/journal/registry.py.
 
 CREATE OR REPLACE FUNCTION raise_revision() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

@@ -26,11 +26,11 @@ class Provider(Protocol):
 
 
 def destination(name: str) -> str:
-    """For `core.io.deadline`: each provider has its own threads, and hangs alone."""
+    """For `objstore_core.base.io.deadline`: each provider has its own threads, and hangs alone."""
     return f"KMS provider {name}"
 
 
 @cache
 def provider(name: str) -> Provider:
-    module: Provider = import_module(f"kms.providers.{name}")
+    module: Provider = import_module(f"objstore_core.kms.providers.{name}")
     return module

@@ -9,12 +9,12 @@ from functools import lru_cache
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from core import crypto
-from core.config import config
-from core.errors import BadFormat, ConfigurationError
-from kms.providers.base import ProviderError
-from kms.wrapping import unwrap_key, wrap_key
-from tenants.keyring import keyring
+from objstore_core.base import crypto
+from objstore_core.base.config import config
+from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.kms.providers.base import ProviderError
+from objstore_core.kms.wrapping import unwrap_key, wrap_key
+from objstore_core.tenants.keyring import keyring
 
 _PURPOSE = "kms-key"
 

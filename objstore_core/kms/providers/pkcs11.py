@@ -12,10 +12,10 @@ from typing import Any
 import pkcs11
 from pkcs11 import Attribute, GCMParams, KeyType, Mechanism, MechanismFlag, ObjectClass
 
-from core.config import Kms, config
-from core.names import random_hex
-from kms.providers.base import ProviderError
-from kms.wrapping import NONCE_BYTES
+from objstore_core.base.config import Kms, config
+from objstore_core.base.names import random_hex
+from objstore_core.kms.providers.base import ProviderError
+from objstore_core.kms.wrapping import NONCE_BYTES
 
 
 class _Token:

@@ -11,8 +11,8 @@ from typing import Any
 import hvac
 import requests
 
-from core.config import Kms, config
-from kms.providers.base import ProviderError
+from objstore_core.base.config import Kms, config
+from objstore_core.kms.providers.base import ProviderError
 
 _thread = threading.local()
 

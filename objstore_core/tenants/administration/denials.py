@@ -1,7 +1,7 @@
 """A role grants management, and a Deny in the acting user's own policies takes it away again.
 
-Each operation is checked as the IAM operations that would do the same (`tenants.iam.operations`).
-Operators and root users are not restricted.
+Each operation is checked as the IAM operations that would do the same
+(`objstore_core.tenants.iam.operations`). Operators and root users are not restricted.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from core.errors import AccessDenied
-from tenants.iam import entities
-from tenants.iam.actors import Actor
-from tenants.iam.entities import Entity
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
-from tenants.models import AccountUser, Role, Tenant
-from tenants.roles import Identity
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants.iam import entities
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.entities import Entity
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
+from objstore_core.tenants.models import AccountUser, Role, Tenant
+from objstore_core.tenants.roles import Identity
 
 # One description in REST has what all of these reveal.
 _DESCRIBING: dict[type[Entity], Sequence[str]] = {

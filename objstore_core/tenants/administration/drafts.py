@@ -8,16 +8,16 @@ from copy import copy
 from functools import cache
 from typing import Any
 
-from core.errors import InvalidArgument
-from core.names import new_id
-from tenants.iam import limits, principals
-from tenants.iam.compiled import held_statements
-from tenants.models import Role, Tenant
-from tenants.policy import parser
-from tenants.policy.statements import Policy, Statement
-from tenants.policy.warnings import PolicyWarning, find_warnings
-from tenants.principal import Caller
-from tenants.roles import Identity
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import new_id
+from objstore_core.tenants.iam import limits, principals
+from objstore_core.tenants.iam.compiled import held_statements
+from objstore_core.tenants.models import Role, Tenant
+from objstore_core.tenants.policy import parser
+from objstore_core.tenants.policy.statements import Policy, Statement
+from objstore_core.tenants.policy.warnings import PolicyWarning, find_warnings
+from objstore_core.tenants.principal import Caller
+from objstore_core.tenants.roles import Identity
 
 KINDS = ("bucket", "user", "identity", "trust")
 

@@ -9,15 +9,21 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from core import clock
-from tenants.administration import denials
-from tenants.iam import entities, permissions, policies, providers
-from tenants.iam.actors import Actor, change
-from tenants.iam.entities import Entity, Holder, noun
-from tenants.iam.models import IamGroup, IamRole, IamSession, ManagedPolicy, OidcProvider
-from tenants.iam.operations import Facts
-from tenants.models import Role, Tenant
-from tenants.roles import Identity
+from objstore_core.base import clock
+from objstore_core.tenants.administration import denials
+from objstore_core.tenants.iam import entities, permissions, policies, providers
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.entities import Entity, Holder, noun
+from objstore_core.tenants.iam.models import (
+    IamGroup,
+    IamRole,
+    IamSession,
+    ManagedPolicy,
+    OidcProvider,
+)
+from objstore_core.tenants.iam.operations import Facts
+from objstore_core.tenants.models import Role, Tenant
+from objstore_core.tenants.roles import Identity
 
 _COLUMNS = ("path", "tags", "description", "trust_policy", "max_session_s")
 

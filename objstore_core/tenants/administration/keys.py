@@ -9,12 +9,12 @@ from uuid import UUID
 
 from django.db import transaction
 
-from core import clock
-from tenants import credentials, tokens
-from tenants.administration import denials
-from tenants.models import AccessKey, ApiToken, Role
-from tenants.roles import Identity
-from tenants.values import Issued
+from objstore_core.base import clock
+from objstore_core.tenants import credentials, tokens
+from objstore_core.tenants.administration import denials
+from objstore_core.tenants.models import AccessKey, ApiToken, Role
+from objstore_core.tenants.roles import Identity
+from objstore_core.tenants.values import Issued
 
 
 def create_key(

@@ -9,16 +9,16 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError as InvalidValue
 from django.db import IntegrityError, transaction
 
-from core.errors import (
+from objstore_core.base.errors import (
     AccessDenied,
     EntityAlreadyExists,
     ValidationError,
 )
-from tenants import audit
-from tenants.administration import denials
-from tenants.iam import linked_logins
-from tenants.models import ConsoleAccount, Role
-from tenants.roles import Identity
+from objstore_core.tenants import audit
+from objstore_core.tenants.administration import denials
+from objstore_core.tenants.iam import linked_logins
+from objstore_core.tenants.models import ConsoleAccount, Role
+from objstore_core.tenants.roles import Identity
 
 
 def create(

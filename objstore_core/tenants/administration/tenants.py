@@ -7,16 +7,16 @@ from typing import Any
 from django.db import IntegrityError, transaction
 from django.db.models import ProtectedError
 
-from core.config import config
-from core.errors import (
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     DeleteConflict,
     EntityAlreadyExists,
 )
-from tenants import accounts, audit
-from tenants.administration import logins
-from tenants.iam import principals
-from tenants.models import AccessKey, ConsoleAccount, Role, Tenant
-from tenants.roles import Identity
+from objstore_core.tenants import accounts, audit
+from objstore_core.tenants.administration import logins
+from objstore_core.tenants.iam import principals
+from objstore_core.tenants.models import AccessKey, ConsoleAccount, Role, Tenant
+from objstore_core.tenants.roles import Identity
 
 
 @transaction.atomic

@@ -7,19 +7,19 @@ from uuid import UUID
 
 from django.db import IntegrityError, transaction
 
-from core.errors import (
+from objstore_core.base.errors import (
     AccessDenied,
     EntityAlreadyExists,
     MalformedPolicyDocument,
     ValidationError,
 )
-from tenants import accounts, audit
-from tenants.administration import denials, iam, logins
-from tenants.iam import entities, principals
-from tenants.iam.actors import lock_tenant
-from tenants.models import AccountUser, Role, Tenant
-from tenants.policy.parser import validate_user_policy
-from tenants.roles import Identity
+from objstore_core.tenants import accounts, audit
+from objstore_core.tenants.administration import denials, iam, logins
+from objstore_core.tenants.iam import entities, principals
+from objstore_core.tenants.iam.actors import lock_tenant
+from objstore_core.tenants.models import AccountUser, Role, Tenant
+from objstore_core.tenants.policy.parser import validate_user_policy
+from objstore_core.tenants.roles import Identity
 
 
 @transaction.atomic

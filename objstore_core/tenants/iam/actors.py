@@ -10,16 +10,16 @@ from uuid import UUID
 
 from django.db import connection, transaction
 
-from core import clock
-from core.config import config
-from core.errors import AccessDenied
-from tenants import audit
-from tenants.callers import caller_for
-from tenants.iam.operations import OPERATIONS, Facts, Keys
-from tenants.models import AccountUser, Tenant
-from tenants.policy.patterns import Context
-from tenants.policy.statements import Decision
-from tenants.principal import Caller
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants import audit
+from objstore_core.tenants.callers import caller_for
+from objstore_core.tenants.iam.operations import OPERATIONS, Facts, Keys
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.policy.patterns import Context
+from objstore_core.tenants.policy.statements import Decision
+from objstore_core.tenants.principal import Caller
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -6,9 +6,9 @@ import json
 from datetime import UTC, datetime
 from uuid import NAMESPACE_URL, uuid5
 
-from tenants.iam.models import ManagedPolicy
-from tenants.minio.translation import translate
-from tenants.policy.parser import ARN_PREFIX, VERSIONS
+from objstore_core.tenants.iam.models import ManagedPolicy
+from objstore_core.tenants.minio.translation import translate
+from objstore_core.tenants.policy.parser import ARN_PREFIX, VERSIONS
 
 _S3_READ = ["s3:Get*", "s3:List*"]
 _IAM_READ = ["iam:Get*", "iam:List*"]

@@ -10,12 +10,12 @@ from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
-from core.config import config
-from tenants.iam.built_in import BUILT_IN
-from tenants.keyring import Keyring
-from tenants.policy.parser import compile_policy
-from tenants.policy.statements import Policy, Statement
-from tenants.principal import Session
+from objstore_core.base.config import config
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.keyring import Keyring
+from objstore_core.tenants.policy.parser import compile_policy
+from objstore_core.tenants.policy.statements import Policy, Statement
+from objstore_core.tenants.principal import Session
 
 
 def with_iam(fields: dict[str, Any], details_json: str, keys: Keyring) -> dict[str, Any]:

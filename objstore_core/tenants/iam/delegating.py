@@ -9,22 +9,22 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from core import clock
-from core.errors import AccessDenied, InvalidRequest
-from objstore_django import statements
-from tenants.callers import caller_for
-from tenants.delegation import Delegation
-from tenants.iam import entities, policies
-from tenants.iam.actors import Actor, context_of
-from tenants.iam.compiled import session_policy, with_iam
-from tenants.iam.models import IamRole, IamSession, iam_arn
-from tenants.iam.operations import Keys
-from tenants.keyring import keyring
-from tenants.models import AccountUser, Tenant
-from tenants.policy.parser import VERSIONS, compile_policy, parse_trust_policy
-from tenants.policy.statements import EVERYONE, Policy
-from tenants.policy.tags import tag_keys
-from tenants.principal import Caller, Session
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, InvalidRequest
+from objstore_core.django_helpers import statements
+from objstore_core.tenants.callers import caller_for
+from objstore_core.tenants.delegation import Delegation
+from objstore_core.tenants.iam import entities, policies
+from objstore_core.tenants.iam.actors import Actor, context_of
+from objstore_core.tenants.iam.compiled import session_policy, with_iam
+from objstore_core.tenants.iam.models import IamRole, IamSession, iam_arn
+from objstore_core.tenants.iam.operations import Keys
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.policy.parser import VERSIONS, compile_policy, parse_trust_policy
+from objstore_core.tenants.policy.statements import EVERYONE, Policy
+from objstore_core.tenants.policy.tags import tag_keys
+from objstore_core.tenants.principal import Caller, Session
 
 # The principal that a role must trust, as at AWS.
 SERVICE = "s3.amazonaws.com"

@@ -8,13 +8,18 @@ from typing import Any, TypeVar
 from django.db import IntegrityError
 from django.db.models import F, QuerySet
 
-from core.errors import DeleteConflict, EntityAlreadyExists, MalformedPolicyDocument, NoSuchEntity
-from tenants.iam import limits, principals
-from tenants.iam.actors import Actor, change
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
-from tenants.iam.operations import Facts
-from tenants.models import AccountUser, Tenant
-from tenants.policy.parser import parse_trust_policy
+from objstore_core.base.errors import (
+    DeleteConflict,
+    EntityAlreadyExists,
+    MalformedPolicyDocument,
+    NoSuchEntity,
+)
+from objstore_core.tenants.iam import limits, principals
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
+from objstore_core.tenants.iam.operations import Facts
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.policy.parser import parse_trust_policy
 
 Holder = AccountUser | IamGroup | IamRole
 Entity = Holder | ManagedPolicy | OidcProvider

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from core.errors import NoSuchEntity, ValidationError
-from tenants import credentials
-from tenants.iam import entities, limits
-from tenants.iam.actors import Actor, change
-from tenants.models import AccessKey, AccountUser
+from objstore_core.base.errors import NoSuchEntity, ValidationError
+from objstore_core.tenants import credentials
+from objstore_core.tenants.iam import entities, limits
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.models import AccessKey, AccountUser
 
 
 def find_user(actor: Actor, name: str | None, operation: str) -> AccountUser:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from core.errors import LimitExceeded, ValidationError
+from objstore_core.base.errors import LimitExceeded, ValidationError
 
 PER_TENANT = {"user": 5000, "group": 500, "role": 1000, "policy": 1500, "oidc-provider": 100}
 KEYS_PER_USER = 2

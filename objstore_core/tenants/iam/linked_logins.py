@@ -5,11 +5,11 @@ from __future__ import annotations
 from django.db import IntegrityError, transaction
 from django.db.models import QuerySet
 
-from core.config import config
-from core.errors import EntityAlreadyExists, ValidationError
-from tenants import audit
-from tenants.iam import limits
-from tenants.models import ConsoleAccount
+from objstore_core.base.config import config
+from objstore_core.base.errors import EntityAlreadyExists, ValidationError
+from objstore_core.tenants import audit
+from objstore_core.tenants.iam import limits
+from objstore_core.tenants.models import ConsoleAccount
 
 # In the Django session of an OIDC log-in: the subject that it was made with.
 SESSION_KEY = "oidc_subject"

@@ -1,7 +1,8 @@
 """Groups, roles, managed policies, OIDC providers and temporary credentials.
 
 Policy documents are stored as text, because clients compare what they read with what they wrote.
-Change these rows only through `tenants.iam`, which raises the revisions of the affected callers.
+Change these rows only through `objstore_core.tenants.iam`, which raises the revisions of the
+affected callers.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from django.db import models
 from django.db.models import F, Q
 from django.db.models.functions import Lower, Now
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 
 
 def iam_arn(account_id: str, resource: str) -> str:

@@ -20,13 +20,17 @@ from joserfc import jws, jwt
 from joserfc.errors import ExpiredTokenError, InvalidKeyIdError, JoseError
 from joserfc.jwk import KeySet
 
-from core import clock
-from core.config import config
-from core.errors import ExpiredTokenException, IDPCommunicationError, InvalidIdentityToken
-from core.io import deadline
-from tenants.iam import limits
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
+    ExpiredTokenException,
+    IDPCommunicationError,
+    InvalidIdentityToken,
+)
+from objstore_core.base.io import deadline
+from objstore_core.tenants.iam import limits
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("tenants.iam.oidc")
 
 T = TypeVar("T")
 

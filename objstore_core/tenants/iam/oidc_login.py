@@ -11,11 +11,11 @@ import requests
 from authlib.common.errors import AuthlibBaseError
 from authlib.integrations.requests_client import OAuth2Session
 
-from core.config import config
-from core.errors import AccessDenied, IDPCommunicationError, InvalidIdentityToken
-from tenants.iam import oidc
+from objstore_core.base.config import config
+from objstore_core.base.errors import AccessDenied, IDPCommunicationError, InvalidIdentityToken
+from objstore_core.tenants.iam import oidc
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("tenants.iam.oidc_login")
 
 
 def begin(redirect_uri: str) -> tuple[str, dict[str, str]]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from tenants.policy.tags import tag_keys
+from objstore_core.tenants.policy.tags import tag_keys
 
 # Values of condition keys, in normalized spelling.
 Keys = Mapping[str, Sequence[str]]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from core.errors import NoSuchEntity
-from tenants.iam import entities, limits, policies
-from tenants.iam.actors import Actor, change
-from tenants.iam.entities import Holder, noun
-from tenants.iam.models import IamGroup, Membership
-from tenants.models import AccountUser
-from tenants.policy.parser import parse_identity_policy
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.tenants.iam import entities, limits, policies
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.entities import Holder, noun
+from objstore_core.tenants.iam.models import IamGroup, Membership
+from objstore_core.tenants.models import AccountUser
+from objstore_core.tenants.policy.parser import parse_identity_policy
 
 
 def inline_name(holder: Holder, policy_name: str) -> str:

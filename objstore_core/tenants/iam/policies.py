@@ -7,14 +7,14 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from core import clock
-from core.errors import AccessDenied, DeleteConflict, NoSuchEntity
-from tenants.iam import entities, limits
-from tenants.iam.actors import Actor, change
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy
-from tenants.models import AccountUser, Tenant
-from tenants.policy.parser import parse_identity_policy
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, DeleteConflict, NoSuchEntity
+from objstore_core.tenants.iam import entities, limits
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.policy.parser import parse_identity_policy
 
 
 def resolve(tenant: Tenant, arn: str) -> ManagedPolicy:

@@ -15,12 +15,12 @@ from django.db import connection
 from django.db.models import Q
 from django.dispatch import Signal
 
-from core.errors import ValidationError
-from tenants import audit
-from tenants.iam.models import IamRole, iam_arn
-from tenants.models import AccountUser, Tenant
-from tenants.policy import principals
-from tenants.policy.statements import EVERYONE
+from objstore_core.base.errors import ValidationError
+from objstore_core.tenants import audit
+from objstore_core.tenants.iam.models import IamRole, iam_arn
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.policy import principals
+from objstore_core.tenants.policy.statements import EVERYONE
 
 # Appended to the ARN of a deleted principal. No name has a colon, so nobody can take that ARN.
 DELETED = ":deleted"

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from core.errors import NoSuchEntity, ValidationError
-from tenants.iam import entities, limits
-from tenants.iam.actors import Actor, change
-from tenants.iam.models import OidcProvider, iam_arn
+from objstore_core.base.errors import NoSuchEntity, ValidationError
+from objstore_core.tenants.iam import entities, limits
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.models import OidcProvider, iam_arn
 
 _URL = re.compile(r"https?://(?P<name>[\w.:\[\]-]+(/[\w.~%:@/-]*)?)", re.ASCII)
 

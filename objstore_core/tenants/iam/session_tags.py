@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from core.errors import InvalidIdentityToken, ValidationError
-from tenants.iam import limits
-from tenants.iam.models import IamSession
-from tenants.policy.tags import tag_keys
+from objstore_core.base.errors import InvalidIdentityToken, ValidationError
+from objstore_core.tenants.iam import limits
+from objstore_core.tenants.iam.models import IamSession
+from objstore_core.tenants.policy.tags import tag_keys
 
 TAGS_CLAIM = "https://aws.amazon.com/tags"
 SOURCE_IDENTITY_CLAIM = "https://aws.amazon.com/source_identity"

@@ -13,22 +13,27 @@ from typing import Any
 
 from django.db import transaction
 
-from core import clock
-from core.errors import AccessDenied, InvalidIdentityToken, NoSuchEntity, ValidationError
-from tenants import audit
-from tenants.callers import load_caller
-from tenants.iam import entities, limits, policies, providers
-from tenants.iam.actors import Actor, change, context_of, lock_tenant
-from tenants.iam.models import IamRole, IamSession, OidcProvider
-from tenants.iam.operations import OPERATIONS, Keys
-from tenants.iam.session_tags import SessionTags
-from tenants.keyring import keyring
-from tenants.minio.translation import translate
-from tenants.models import Tenant
-from tenants.policy.parser import parse_identity_policy, parse_trust_policy
-from tenants.policy.statements import EVERYONE
-from tenants.policy.vocabulary import CLAIMS
-from tenants.principal import Caller, digest_of_token, signing_credential
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidIdentityToken,
+    NoSuchEntity,
+    ValidationError,
+)
+from objstore_core.tenants import audit
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam import entities, limits, policies, providers
+from objstore_core.tenants.iam.actors import Actor, change, context_of, lock_tenant
+from objstore_core.tenants.iam.models import IamRole, IamSession, OidcProvider
+from objstore_core.tenants.iam.operations import OPERATIONS, Keys
+from objstore_core.tenants.iam.session_tags import SessionTags
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.minio.translation import translate
+from objstore_core.tenants.models import Tenant
+from objstore_core.tenants.policy.parser import parse_identity_policy, parse_trust_policy
+from objstore_core.tenants.policy.statements import EVERYONE
+from objstore_core.tenants.policy.vocabulary import CLAIMS
+from objstore_core.tenants.principal import Caller, digest_of_token, signing_credential
 
 USER_SESSION_DEFAULT_S, USER_SESSION_MAX_S = 43_200, 129_600
 # As at MinIO.
@@ -131,7 +136,7 @@ def assume_role(
 def assume_role_with_web_identity(
     claims: Mapping[str, Any], request: RoleRequest, request_keys: Keys
 ) -> Credentials:
-    """`claims` are those of a token that `tenants.iam.oidc` has verified."""
+    """`claims` are those of a token that `objstore_core.tenants.iam.oidc` has verified."""
     operation = "AssumeRoleWithWebIdentity"
     role = _locked_role(request)
     if role is None:

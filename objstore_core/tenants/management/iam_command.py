@@ -6,16 +6,16 @@ import json
 from argparse import ArgumentParser, ArgumentTypeError
 from typing import Any, ClassVar
 
-from core.config import config
-from core.errors import NoSuchEntity
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from tenants import accounts
-from tenants.administration import iam
-from tenants.iam import entities, permissions
-from tenants.iam.actors import Actor, change
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.entities import Entity, Holder
-from tenants.iam.models import ManagedPolicy
+from objstore_core.base.config import config
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.tenants import accounts
+from objstore_core.tenants.administration import iam
+from objstore_core.tenants.iam import entities, permissions
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.entities import Entity, Holder
+from objstore_core.tenants.iam.models import ManagedPolicy
 
 _MAX_FILE_BYTES = 1 << 20
 

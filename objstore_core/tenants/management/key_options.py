@@ -8,7 +8,7 @@ from pathlib import Path
 
 from django.core.management.base import CommandError
 
-from objstore_django.commands import Options
+from objstore_core.django_helpers.commands import Options
 
 
 def add_options(parser: ArgumentParser, *, with_plain_secret: bool = False) -> None:

@@ -6,9 +6,9 @@ from argparse import ArgumentParser
 
 from django.core.management.base import CommandError
 
-from core.errors import InvalidArgument
-from objstore_django.commands import Options
-from tenants import limits
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers.commands import Options
+from objstore_core.tenants import limits
 
 _OPTIONS = {
     "quota_bytes": ("--quota", "SIZE", "Most bytes, such as 10GiB; or none."),

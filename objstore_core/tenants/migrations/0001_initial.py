@@ -6,7 +6,7 @@ import django.db.models.deletion
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 SQL = Path(__file__).parent.parent / "sql"
 
@@ -43,7 +43,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("account_id", models.TextField(help_text="Twelve digits.", unique=True)),
@@ -97,7 +100,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("name", models.TextField()),

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from tenants.policy.patterns import Patterns
-from tenants.policy.vocabulary import ACTIONS
+from objstore_core.tenants.policy.patterns import Patterns
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 
 
 def _named(service: str, names: str) -> frozenset[str]:

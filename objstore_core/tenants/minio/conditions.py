@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from tenants.policy.conditions import parse_conditions
-from tenants.policy.patterns import no_context
+from objstore_core.tenants.policy.conditions import parse_conditions
+from objstore_core.tenants.policy.patterns import no_context
 
 # Operator -> key -> values.
 Conditions = dict[str, dict[str, Any]]

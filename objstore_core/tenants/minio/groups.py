@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.errors import DeleteConflict
-from tenants.iam import entities, permissions
-from tenants.iam.actors import Actor, change
-from tenants.iam.models import IamGroup
-from tenants.minio import names, rights
-from tenants.models import AccountUser
-from tenants.policy.parser import VERSIONS
+from objstore_core.base.errors import DeleteConflict
+from objstore_core.tenants.iam import entities, permissions
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.models import IamGroup
+from objstore_core.tenants.minio import names, rights
+from objstore_core.tenants.models import AccountUser
+from objstore_core.tenants.policy.parser import VERSIONS
 
 DISABLED = "minio-group-disabled"
 _DENY_ALL = json.dumps(

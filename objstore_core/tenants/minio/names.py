@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from core.errors import NoSuchEntity
-from tenants.iam import entities
-from tenants.iam.actors import Actor
-from tenants.iam.entities import E
-from tenants.iam.models import iam_arn
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.tenants.iam import entities
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.entities import E
+from objstore_core.tenants.iam.models import iam_arn
 
 
 def lookup(actor: Actor, model: type[E], name: str) -> E | None:

@@ -10,15 +10,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from core.errors import AccessDenied, InvalidArgument
-from tenants.iam import entities, permissions, policies
-from tenants.iam.actors import Actor, change
-from tenants.iam.built_in import MINIO_BUILT_IN
-from tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
-from tenants.minio import names, rights
-from tenants.minio.translation import Finding, translate
-from tenants.models import AccountUser
-from tenants.policy.parser import VERSIONS
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.tenants.iam import entities, permissions, policies
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.built_in import MINIO_BUILT_IN
+from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
+from objstore_core.tenants.minio import names, rights
+from objstore_core.tenants.minio.translation import Finding, translate
+from objstore_core.tenants.models import AccountUser
+from objstore_core.tenants.policy.parser import VERSIONS
 
 _Holder = AccountUser | IamGroup
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from core.errors import AccessDenied
-from tenants.iam.actors import Actor
-from tenants.minio import actions
-from tenants.policy.patterns import Context
-from tenants.policy.statements import Policy, Statement
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.minio import actions
+from objstore_core.tenants.policy.patterns import Context
+from objstore_core.tenants.policy.statements import Policy, Statement
 
 
 def for_reading(actor: Actor, name: str, *, is_own: bool = False) -> Actor:

@@ -13,16 +13,16 @@ from typing import Any
 
 from django.db.models import F, Q, QuerySet
 
-from core import clock
-from core.errors import AccessDenied, InvalidArgument
-from tenants import audit, credentials
-from tenants.iam import entities, limits
-from tenants.iam.actors import Actor, change
-from tenants.iam.models import IamSession, ServiceAccount
-from tenants.minio import names, policies, rights, users
-from tenants.minio.translation import Finding, is_blank, translate
-from tenants.models import AccessKey, AccountUser
-from tenants.values import Issued
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.tenants import audit, credentials
+from objstore_core.tenants.iam import entities, limits
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.iam.models import IamSession, ServiceAccount
+from objstore_core.tenants.minio import names, policies, rights, users
+from objstore_core.tenants.minio.translation import Finding, is_blank, translate
+from objstore_core.tenants.models import AccessKey, AccountUser
+from objstore_core.tenants.values import Issued
 
 KIND = "service account"
 PER_USER = 1000

@@ -11,13 +11,18 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from core.errors import MalformedPolicyDocument
-from tenants.minio import actions, conditions
-from tenants.minio.conditions import Conditions
-from tenants.policy import purposes
-from tenants.policy.parser import ARN_PREFIX, MAX_POLICY_BYTES, VERSIONS, parse_identity_policy
-from tenants.policy.patterns import Patterns
-from tenants.policy.vocabulary import ACTIONS
+from objstore_core.base.errors import MalformedPolicyDocument
+from objstore_core.tenants.minio import actions, conditions
+from objstore_core.tenants.minio.conditions import Conditions
+from objstore_core.tenants.policy import purposes
+from objstore_core.tenants.policy.parser import (
+    ARN_PREFIX,
+    MAX_POLICY_BYTES,
+    VERSIONS,
+    parse_identity_policy,
+)
+from objstore_core.tenants.policy.patterns import Patterns
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 
 MAX_TRANSLATED_BYTES = 8 * MAX_POLICY_BYTES
 

@@ -10,13 +10,13 @@ from datetime import datetime
 
 from django.db.models import Q
 
-from core import clock
-from core.errors import AccessDenied, DeleteConflict, InvalidArgument
-from tenants import credentials
-from tenants.iam import entities
-from tenants.iam.actors import Actor, change
-from tenants.minio import names, rights
-from tenants.models import AccountUser, Role
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, DeleteConflict, InvalidArgument
+from objstore_core.tenants import credentials
+from objstore_core.tenants.iam import entities
+from objstore_core.tenants.iam.actors import Actor, change
+from objstore_core.tenants.minio import names, rights
+from objstore_core.tenants.models import AccountUser, Role
 
 
 @dataclass(frozen=True)

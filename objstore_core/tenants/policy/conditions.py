@@ -11,9 +11,9 @@ from decimal import Decimal, InvalidOperation
 from functools import lru_cache
 from typing import Any
 
-from tenants.policy import grantees, kms_keys
-from tenants.policy.patterns import Context, Implied, Inherited, Patterns, Undecided
-from tenants.policy.vocabulary import normalize_key
+from objstore_core.tenants.policy import grantees, kms_keys
+from objstore_core.tenants.policy.patterns import Context, Implied, Inherited, Patterns, Undecided
+from objstore_core.tenants.policy.vocabulary import normalize_key
 
 _Test = Callable[[str, Context], bool]
 

@@ -7,11 +7,11 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from core.errors import MalformedPolicy, MalformedPolicyDocument
-from tenants.policy.conditions import parse_conditions
-from tenants.policy.patterns import Patterns
-from tenants.policy.statements import EVERYONE, Decision, Policy, Statement
-from tenants.policy.vocabulary import ACTIONS
+from objstore_core.base.errors import MalformedPolicy, MalformedPolicyDocument
+from objstore_core.tenants.policy.conditions import parse_conditions
+from objstore_core.tenants.policy.patterns import Patterns
+from objstore_core.tenants.policy.statements import EVERYONE, Decision, Policy, Statement
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 
 VERSIONS = ("2012-10-17", "2008-10-17")
 MAX_POLICY_BYTES = 20 << 10

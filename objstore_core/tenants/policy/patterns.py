@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Sequence
 
-from tenants.policy.vocabulary import normalize_key
+from objstore_core.tenants.policy.vocabulary import normalize_key
 
 # The values of a normalized condition key in the current request; empty if the key is absent.
 Context = Callable[[str], Sequence[str]]

@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from core.errors import InvalidArgument
-from core.names import is_bucket_name
-from tenants.policy.parser import ARN_PREFIX
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import is_bucket_name
+from objstore_core.tenants.policy.parser import ARN_PREFIX
 
 MAX_BUCKETS = 50
 MAX_PREFIX_BYTES = 512

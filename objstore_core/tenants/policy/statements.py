@@ -6,9 +6,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from tenants.policy.conditions import Condition
-from tenants.policy.patterns import Context, Patterns, Undecided, no_context
-from tenants.policy.vocabulary import ACTIONS
+from objstore_core.tenants.policy.conditions import Condition
+from objstore_core.tenants.policy.patterns import Context, Patterns, Undecided, no_context
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 
 EVERYONE = "*"
 

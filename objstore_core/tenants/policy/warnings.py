@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from tenants.policy.parser import ARN_PREFIX
-from tenants.policy.patterns import Patterns
-from tenants.policy.statements import EVERYONE, Policy, Statement
-from tenants.policy.vocabulary import ACTIONS
+from objstore_core.tenants.policy.parser import ARN_PREFIX
+from objstore_core.tenants.policy.patterns import Patterns
+from objstore_core.tenants.policy.statements import EVERYONE, Policy, Statement
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 
 _OBJECT_ACTION = re.compile(
     r"s3:((Get|Put|Delete|Restore|Update)?Object|Replicate|Bypass|InitiateReplication"

@@ -1,4 +1,4 @@
--- A token or a console user acting as a tenant's user (see tenants/principal.py). No row if it may not
+-- A token or a console user acting as a tenant's user (see objstore_core/tenants/principal.py). No row if it may not
 -- act as that user. Also temporary credentials. PL/pgSQL, so that look-ups of access keys do not open these tables.
 CREATE OR REPLACE FUNCTION delegated_credential(credential text)
 RETURNS TABLE (revision bigint, user_id uuid, enabled boolean, expires_at timestamptz, scope text)

@@ -50,7 +50,7 @@ BEGIN
 END
 $$;
 
--- What IAM adds to a caller, in the snapshot that its revisions are read in (tenants/callers.py).
+-- What IAM adds to a caller, in the snapshot that its revisions are read in (objstore_core/tenants/callers.py).
 CREATE OR REPLACE FUNCTION iam_details(credential text, the_user uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE

@@ -1,4 +1,4 @@
--- record_activity: add one process's batch (activity/recorder.py) to the history, and trim what it adds to.
+-- record_activity: add one process's batch (objstore_features/activity/recorder.py) to the history, and trim what it adds to.
 -- It is one statement, so a stalled process cannot hold its locks, and it uses the database's clock.
 CREATE OR REPLACE FUNCTION record_activity(batch jsonb) RETURNS void
 LANGUAGE plpgsql AS $$
@@ -66,7 +66,7 @@ BEGIN
 END
 $$;
 
--- append_to_watch: add one process's latest requests (activity/live.py) to a live view, and keep the last ones.
+-- append_to_watch: add one process's latest requests (objstore_features/activity/live.py) to a live view, and keep the last ones.
 CREATE OR REPLACE FUNCTION append_to_watch(batch jsonb) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN

@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection
 
-from objstore_backup import envelope
+from objstore_features.backup import envelope
 
 # Called often during long work, which it may end by raising.
 Check = Callable[[], None]

@@ -9,13 +9,13 @@ from uuid import UUID
 
 import orjson
 
-from core.config import config
-from core.errors import InvalidArgument, StoreError
-from core.io import bridge
-from journal.rebuild.directories import Directory
-from journal.rebuild.remote import RemoteDirectory
-from objstore_backup.envelope import MAX_FILE_BYTES
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument, StoreError
+from objstore_core.base.io import bridge
+from objstore_features.backup.envelope import MAX_FILE_BYTES
 from storage_nodes.formats.shard_name import BACKUPS, BackupName
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.remote import RemoteDirectory
 from storage_nodes.node import keyfile
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 

@@ -8,14 +8,20 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 
-from core.errors import BackupDamaged, BackupError, ShardCorrupt, ShardMissing, StoreError
-from objstore_backup import envelope
-from objstore_backup.destinations.base import Check, Destination
-from objstore_backup.destinations.drive_access import DriveFiles, NodeClient, NodeDrive
+from objstore_core.base.errors import (
+    BackupDamaged,
+    BackupError,
+    ShardCorrupt,
+    ShardMissing,
+    StoreError,
+)
+from objstore_features.backup import envelope
+from objstore_features.backup.destinations.base import Check, Destination
+from objstore_features.backup.destinations.drive_access import DriveFiles, NodeClient, NodeDrive
 from storage_nodes.cluster.placement import machine_of
 from storage_nodes.models import Drive
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_backup.destinations.drives")
 
 DRIVES = "drives"
 _FAILURES = (StoreError, OSError)

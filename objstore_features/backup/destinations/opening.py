@@ -6,21 +6,21 @@ from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
-from core.config import config
-from core.errors import InvalidArgument, StoreError
-from journal.rebuild.directories import Directory
-from journal.rebuild.remote import RemoteHost
-from objstore_backup import settings
-from objstore_backup.destinations.base import Destination
-from objstore_backup.destinations.drive_access import (
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument, StoreError
+from objstore_features.backup import settings
+from objstore_features.backup.destinations.base import Destination
+from objstore_features.backup.destinations.drive_access import (
     DriveFiles,
     LocalDrive,
     NodeClient,
     OpenedDrive,
 )
-from objstore_backup.destinations.drives import DRIVES, ClusterDrives, ReadOnlyDrives
-from objstore_backup.destinations.storage import StorageDestination
-from objstore_backup.models import BackupSettings
+from objstore_features.backup.destinations.drives import DRIVES, ClusterDrives, ReadOnlyDrives
+from objstore_features.backup.destinations.storage import StorageDestination
+from objstore_features.backup.models import BackupSettings
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.node import keyfile
 
 

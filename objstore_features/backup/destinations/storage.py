@@ -12,13 +12,13 @@ from uuid import UUID
 from django.core.files.base import ContentFile
 from django.core.files.storage import FileSystemStorage, Storage
 
-from core.config import Backups
-from core.errors import BackupDamaged, BackupError
-from core.io import deadline
 from objects.tiers.backends.opening import open_storage
 from objects.tiers.options import describe
-from objstore_backup import envelope, scratch
-from objstore_backup.destinations.base import Destination
+from objstore_core.base.config import Backups
+from objstore_core.base.errors import BackupDamaged, BackupError
+from objstore_core.base.io import deadline
+from objstore_features.backup import envelope, scratch
+from objstore_features.backup.destinations.base import Destination
 from storage_nodes.formats.shard_name import BackupName
 
 T = TypeVar("T")

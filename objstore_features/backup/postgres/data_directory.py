@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from core.io.files import replace_durably
+from objstore_core.base.io.files import replace_durably
 
 _LEFTOVERS = (
     "backup_manifest",

@@ -11,13 +11,13 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import make_conninfo
 
-from core import clock
-from core.config import config
-from core.db import conninfo
-from core.errors import BackupError, BackupUnavailable
-from objstore_backup import timelines
-from objstore_backup.destinations.base import Check
-from objstore_backup.timelines import Span
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.db import conninfo
+from objstore_core.base.errors import BackupError, BackupUnavailable
+from objstore_features.backup import timelines
+from objstore_features.backup.destinations.base import Check
+from objstore_features.backup.timelines import Span
 
 SLOT = "objstore_backup"
 _NAME = "objstore backup"

@@ -17,10 +17,10 @@ from typing import Protocol
 from django.conf import settings
 from django.utils.module_loading import import_string
 
-from core import clock
-from core.config import environment
-from core.errors import BackupError, BackupToolFailed
-from objstore_backup.destinations.base import Check
+from objstore_core.base import clock
+from objstore_core.base.config import environment
+from objstore_core.base.errors import BackupError, BackupToolFailed
+from objstore_features.backup.destinations.base import Check
 
 _POLL_S = 0.5
 

@@ -22,14 +22,14 @@ from typing import Any
 
 import psycopg
 
-from core import clock
-from core.db.conninfo import Connection
-from core.errors import BackupDamaged, BackupError, BackupToolFailed
-from objstore_backup import names, scratch
-from objstore_backup.catalog import Entry, time_text
-from objstore_backup.destinations.base import Check, Destination
-from objstore_backup.postgres import data_directory, programs
-from objstore_backup.postgres.wal_files import WalFiles
+from objstore_core.base import clock
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.errors import BackupDamaged, BackupError, BackupToolFailed
+from objstore_features.backup import names, scratch
+from objstore_features.backup.catalog import Entry, time_text
+from objstore_features.backup.destinations.base import Check, Destination
+from objstore_features.backup.postgres import data_directory, programs
+from objstore_features.backup.postgres.wal_files import WalFiles
 
 # For each step: checking the files, replaying one WAL file, shutting down.
 STEP_TIMEOUT_S = 4 * 3600.0

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from core.errors import BackupDamaged
-from objstore_backup import timelines
-from objstore_backup.catalog import Entry, time_text
-from objstore_backup.destinations.base import Destination
-from objstore_backup.names import WalRange
+from objstore_core.base.errors import BackupDamaged
+from objstore_features.backup import timelines
+from objstore_features.backup.catalog import Entry, time_text
+from objstore_features.backup.destinations.base import Destination
+from objstore_features.backup.names import WalRange
 
 
 class WalFiles:

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import orjson
 
-from objstore_cdn import tags
-from objstore_cdn.clients.http import Endpoint, PurgeFailed, request
+from objstore_features.cdn import tags
+from objstore_features.cdn.clients.http import Endpoint, PurgeFailed, request
 
 API_URL = "https://api.cloudflare.com/client/v4"
 BATCH = 100

@@ -7,10 +7,10 @@ import re
 from collections.abc import Sequence
 from html import unescape
 
-from core.names import new_id
-from core.signing.sigv4_client import Signer
-from objstore_cdn.clients.http import Endpoint, PurgeFailed, request
-from objstore_cdn.tags import Target
+from objstore_core.base.names import new_id
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_features.cdn.clients.http import Endpoint, PurgeFailed, request
+from objstore_features.cdn.tags import Target
 
 API_URL = "https://cloudfront.amazonaws.com"
 # A distribution may have 3,000 exact paths and 15 wildcards in progress.

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import orjson
 
-from core import clock
-from objstore_cdn import tags
-from objstore_cdn.clients.http import Endpoint, PurgeFailed, request
+from objstore_core.base import clock
+from objstore_features.cdn import tags
+from objstore_features.cdn.clients.http import Endpoint, PurgeFailed, request
 
 API_URL = "https://api.fastly.com"
 BATCH = 256

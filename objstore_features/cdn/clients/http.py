@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 import orjson
 import urllib3
 
-from core.io import deadline
-from objstore_cdn.credentials import Credentials
+from objstore_core.base.io import deadline
+from objstore_features.cdn.credentials import Credentials
 
 TIMEOUT_S = 10.0
 _MAX_RESPONSE_BYTES = 256 << 10

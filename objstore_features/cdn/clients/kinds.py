@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from objstore_cdn.clients import cloudflare, cloudfront, fastly, self_hosted
-from objstore_cdn.clients.http import Endpoint, PurgeFailed
-from objstore_cdn.credentials import Credentials
-from objstore_cdn.models import Cdn
-from objstore_cdn.tags import Target
+from objstore_features.cdn.clients import cloudflare, cloudfront, fastly, self_hosted
+from objstore_features.cdn.clients.http import Endpoint, PurgeFailed
+from objstore_features.cdn.credentials import Credentials
+from objstore_features.cdn.models import Cdn
+from objstore_features.cdn.tags import Target
 
 _MAX_ERROR_LENGTH = 500
 

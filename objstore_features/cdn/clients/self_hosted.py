@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from core import clock
-from objstore_cdn import tags
-from objstore_cdn.clients.http import Endpoint, PurgeFailed, request
-from objstore_cdn.credentials import sign
+from objstore_core.base import clock
+from objstore_features.cdn import tags
+from objstore_features.cdn.clients.http import Endpoint, PurgeFailed, request
+from objstore_features.cdn.credentials import sign
 
 # The keys fit in the 8 KiB that both programs allow for a header.
 BATCH = 200

@@ -18,15 +18,15 @@ import orjson
 import psycopg
 from redis.exceptions import RedisError
 
-from core.db.pools import MISC
-from core.errors import ServiceUnavailable, SlowDown, StoreError
-from core.observability import metrics
-from core.settings.redis_url import RedisAddress
-from journal.format import Place
 from objects.read_events import CHANNEL_PREFIX, REDIS_TIMEOUT_S, watched_by
 from objects.store import Store
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import ServiceUnavailable, SlowDown, StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.base.settings.redis_url import RedisAddress
+from storage_nodes.journal.format import Place
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_events.listening.hub")
 
 POLL_EVERY_S = 0.2
 MAX_PENDING_READS = 1000

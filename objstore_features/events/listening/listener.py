@@ -19,20 +19,6 @@ import orjson
 import psycopg
 
 from buckets.configuration.notifications import READ_EVENTS, check_events, is_selected
-from core import namespace
-from core.db.pools import LISTING, MISC
-from core.errors import (
-    AccessDenied,
-    InvalidArgument,
-    NoSuchBucket,
-    OperationNotImplemented,
-    StoreError,
-)
-from core.names import MAX_KEY_BYTES
-from core.request_context import RequestContext
-from journal import changes
-from journal.changes import Change, ObjectChange, RowChange
-from journal.format import Place
 from objects.access import authorization
 from objects.access.listening import require_listening
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -40,11 +26,25 @@ from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.services.listings import details
 from objects.store import Store
-from objstore_events import minio_records, reads, records
-from objstore_events.listening import hub
-from objstore_events.listening.hub import Mailbox
+from objstore_core.base import namespace
+from objstore_core.base.db.pools import LISTING, MISC
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidArgument,
+    NoSuchBucket,
+    OperationNotImplemented,
+    StoreError,
+)
+from objstore_core.base.names import MAX_KEY_BYTES
+from objstore_core.base.request_context import RequestContext
+from objstore_features.events import minio_records, reads, records
+from objstore_features.events.listening import hub
+from objstore_features.events.listening.hub import Mailbox
+from storage_nodes.journal import changes
+from storage_nodes.journal.changes import Change, ObjectChange, RowChange
+from storage_nodes.journal.format import Place
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_events.listening.listener")
 
 Record = dict[str, Any]
 

@@ -13,11 +13,11 @@ from typing import Any
 
 from django.db.models import Q
 
-from tenants.iam import principals
-from tenants.iam.models import IamRole
-from tenants.iam.principals import ArnChange, ArnChanges
-from tenants.models import AccountUser, Tenant
-from tenants.policy.principals import names_in
+from objstore_core.tenants.iam import principals
+from objstore_core.tenants.iam.models import IamRole
+from objstore_core.tenants.iam.principals import ArnChange, ArnChanges
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.policy.principals import names_in
 
 # By table and id: the tenant's name, its account id, and the ARN's last part, which a tenant lacks.
 Names = dict[str, dict[str, tuple[str, str, str | None]]]

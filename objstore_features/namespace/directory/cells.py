@@ -19,9 +19,9 @@ from django.db import transaction
 from django.db.models import Q
 
 from buckets.models import Bucket, NamespaceEntry
-from core import clock
-from core.config import config
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     AccessDenied,
     CellUnavailable,
     DeleteConflict,
@@ -29,18 +29,18 @@ from core.errors import (
     InvalidArgument,
     InvalidRequest,
 )
-from core.io import bridge
-from core.names import new_id
-from objstore_django import statements
-from objstore_namespace import membership, reconcile
-from objstore_namespace.directory import feed, replica, tables
-from objstore_namespace.models import Cell, CellStatus, JoinToken, Namespace
-from objstore_namespace.transport import calls, trust
-from objstore_namespace.transport.calls import operation
-from objstore_namespace.transport.pool import Pool, pool_of
-from tenants import audit
-from tenants.keyring import keyring
-from tenants.models import AccountUser, Tenant
+from objstore_core.base.io import bridge
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_features.namespace import membership, reconcile
+from objstore_features.namespace.directory import feed, replica, tables
+from objstore_features.namespace.models import Cell, CellStatus, JoinToken, Namespace
+from objstore_features.namespace.transport import calls, trust
+from objstore_features.namespace.transport.calls import operation
+from objstore_features.namespace.transport.pool import Pool, pool_of
 
 MAX_CELLS = 200
 MAX_ADDRESSES = 16

@@ -1,7 +1,7 @@
 """A home's side of creating and deleting buckets; `buckets.directory.Directory` describes it.
 
 The directory marks a name before the home commits, and the home settles it afterwards. After a
-crash between the two, `objstore_namespace.reconcile` settles it.
+crash between the two, `objstore_features.namespace.reconcile` settles it.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from django.db import transaction
 
 from buckets import directory
 from buckets.models import ENABLED, Bucket, BucketDocument
-from core.errors import InvalidBucketState, StoreError
-from objstore_django import statements
-from objstore_namespace import locks, membership
-from objstore_namespace.directory import names, placement
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import mirrors
-from objstore_namespace.models import Holding, Mirror
-from objstore_namespace.transport import calls
+from objstore_core.base.errors import InvalidBucketState, StoreError
+from objstore_core.django_helpers import statements
+from objstore_features.namespace import locks, membership
+from objstore_features.namespace.directory import names, placement
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import mirrors
+from objstore_features.namespace.models import Holding, Mirror
+from objstore_features.namespace.transport import calls
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_namespace.directory.claims")
 
 
 def bucket_created(bucket: Bucket) -> None:

@@ -14,13 +14,13 @@ from django.db import transaction
 from django.db.models import Max
 from django.db.models.functions import Now
 
-from core import clock
-from core.errors import AccessDenied
-from objstore_django import statements
-from objstore_namespace import membership
-from objstore_namespace.directory import tables, terms
-from objstore_namespace.models import CellStatus, LogEntry, SyncState
-from objstore_namespace.transport.calls import operation
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied
+from objstore_core.django_helpers import statements
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import tables, terms
+from objstore_features.namespace.models import CellStatus, LogEntry, SyncState
+from objstore_features.namespace.transport.calls import operation
 
 # A cell that is further behind, or longer, compares its whole copy instead. The failover of a
 # cell changes the entries of all its buckets at once, and should stay below this.

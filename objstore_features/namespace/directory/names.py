@@ -11,20 +11,20 @@ from django.db.models import F, Q
 from django.db.models.functions import Now
 
 from buckets.models import NamespaceEntry
-from core.config import config
-from core.errors import (
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     NoSuchEntity,
     OperationAborted,
     TooManyBuckets,
 )
-from objstore_namespace import locks, membership
-from objstore_namespace.directory import propagation
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
-from tenants import audit
-from tenants.models import Tenant
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import Tenant
+from objstore_features.namespace import locks, membership
+from objstore_features.namespace.directory import propagation
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 State = NamespaceEntry.State
 # A bucket as its home describes it: the fields of `NamespaceEntry` that the home knows.

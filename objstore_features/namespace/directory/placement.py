@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from core.errors import CellUnavailable
-from objstore_namespace.membership import CellView, Membership
-from objstore_namespace.models import Cell
+from objstore_core.base.errors import CellUnavailable
+from objstore_features.namespace.membership import CellView, Membership
+from objstore_features.namespace.models import Cell
 
 # A cell that has not reported for this long counts as unreachable.
 SILENT_S = 15

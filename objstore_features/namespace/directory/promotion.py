@@ -7,16 +7,16 @@ from typing import Any
 
 from django.db import transaction
 
-from core import namespace
-from core.errors import InvalidRequest, OperationAborted
-from core.io import bridge
-from objstore_namespace import locks, membership
-from objstore_namespace.directory import feed, propagation, replica, tables, terms
-from objstore_namespace.membership import Membership
-from objstore_namespace.models import LogEntry, Namespace, SyncState
-from objstore_namespace.transport import calls
-from objstore_namespace.transport.calls import operation
-from tenants import audit
+from objstore_core.base import namespace
+from objstore_core.base.errors import InvalidRequest, OperationAborted
+from objstore_core.base.io import bridge
+from objstore_core.tenants import audit
+from objstore_features.namespace import locks, membership
+from objstore_features.namespace.directory import feed, propagation, replica, tables, terms
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.models import LogEntry, Namespace, SyncState
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
 
 _COPY_TIMEOUT_S = 120.0
 

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-from core.db.pools import MISC
-from core.errors import CellUnavailable
-from core.io import bridge
 from objects.store import Store
-from objstore_django import statements
-from objstore_namespace import membership
-from objstore_namespace.directory import terms
-from objstore_namespace.membership import Membership
-from objstore_namespace.transport import calls
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import CellUnavailable
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import terms
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.transport import calls
 
 BEHIND_HEADER = "X-Objstore-Cells-Behind"
-# The operation that has a cell pull its changes; `objstore_namespace.upkeep` offers it.
+# The operation that has a cell pull its changes; `objstore_features.namespace.upkeep` offers it.
 CATCH_UP = "catch_up_with_directory"
 TIMEOUT_S = 8.0
 

@@ -9,14 +9,14 @@ from django.db import transaction
 from django.db.models import F
 from django.db.models.functions import Now
 
-from core.errors import OperationAborted
-from objstore_django import statements
-from objstore_namespace import locks, membership
-from objstore_namespace.directory import feed, tables, terms
-from objstore_namespace.membership import Membership
-from objstore_namespace.models import CellStatus, Namespace, SyncState
-from objstore_namespace.transport import calls
-from tenants.models import Tenant
+from objstore_core.base.errors import OperationAborted
+from objstore_core.django_helpers import statements
+from objstore_core.tenants.models import Tenant
+from objstore_features.namespace import locks, membership
+from objstore_features.namespace.directory import feed, tables, terms
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.models import CellStatus, Namespace, SyncState
+from objstore_features.namespace.transport import calls
 
 LOCK = "directory copy"
 _FULL_TIMEOUT_S = 120.0

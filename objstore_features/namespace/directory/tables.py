@@ -16,15 +16,15 @@ from django.db import IntegrityError, connection, transaction
 from django.db.models import ProtectedError
 
 from buckets.models import TempUrlKey
-from core import crypto
-from core.errors import BadFormat
-from journal import registry, schema
-from objstore_django import statements
-from objstore_namespace.directory import arns
-from objstore_namespace.models import SyncState
-from tenants.models import Tenant
+from objstore_core.base import crypto
+from objstore_core.base.errors import BadFormat
+from objstore_core.django_helpers import statements
+from objstore_core.tenants.models import Tenant
+from objstore_features.namespace.directory import arns
+from objstore_features.namespace.models import SyncState
+from storage_nodes.journal import registry, schema
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_namespace.directory.tables")
 
 Row = dict[str, Any]
 

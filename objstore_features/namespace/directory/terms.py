@@ -7,15 +7,15 @@ from typing import Any
 
 from django.db import transaction
 
-from objstore_django import statements
-from objstore_namespace import membership
-from objstore_namespace.directory import tables
-from objstore_namespace.membership import Membership
-from objstore_namespace.models import LogEntry, Namespace, SyncState
-from objstore_namespace.transport.calls import operation
-from tenants import audit
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
+from objstore_features.namespace import membership
+from objstore_features.namespace.directory import tables
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.models import LogEntry, Namespace, SyncState
+from objstore_features.namespace.transport.calls import operation
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_namespace.directory.terms")
 
 
 def describe(here: Membership) -> dict[str, Any]:

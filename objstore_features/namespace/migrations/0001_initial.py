@@ -4,7 +4,7 @@ import django.db.models.deletion
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 
 class Migration(migrations.Migration):
@@ -61,7 +61,8 @@ class Migration(migrations.Migration):
                 (
                     "incarnation",
                     models.UUIDField(
-                        default=core.names.new_id, help_text="New if the copy is made again."
+                        default=objstore_core.base.names.new_id,
+                        help_text="New if the copy is made again.",
                     ),
                 ),
                 (
@@ -123,7 +124,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("secret", models.BinaryField()),
@@ -142,7 +146,9 @@ class Migration(migrations.Migration):
                 ("is_single", models.BooleanField(default=True, primary_key=True, serialize=False)),
                 (
                     "incarnation",
-                    models.UUIDField(default=core.names.new_id, help_text="New after a rebuild."),
+                    models.UUIDField(
+                        default=objstore_core.base.names.new_id, help_text="New after a rebuild."
+                    ),
                 ),
                 (
                     "origin",
@@ -170,7 +176,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("bucket_id", models.UUIDField()),

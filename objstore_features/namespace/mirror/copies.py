@@ -10,14 +10,14 @@ from django.db import IntegrityError, transaction
 from buckets import control
 from buckets.directory import COPIES, INCOMING, STANDBY
 from buckets.models import Bucket, NamespaceEntry
-from core.config import config
-from core.errors import InvalidBucketState, OperationAborted, StoreError
-from objstore_django import statements
-from objstore_namespace import membership
-from objstore_namespace.mirror import items, roles, settings, tracking
-from objstore_namespace.mirror.settings import Settings
-from objstore_namespace.models import Holding, Mirror, PendingItem
-from objstore_namespace.transport.calls import operation
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidBucketState, OperationAborted, StoreError
+from objstore_core.django_helpers import statements
+from objstore_features.namespace import membership
+from objstore_features.namespace.mirror import items, roles, settings, tracking
+from objstore_features.namespace.mirror.settings import Settings
+from objstore_features.namespace.models import Holding, Mirror, PendingItem
+from objstore_features.namespace.transport.calls import operation
 
 _FOLLOWERS = (INCOMING, STANDBY)
 

@@ -13,9 +13,6 @@ from typing import Any
 from uuid import UUID
 
 from buckets.values import BucketView
-from core.db.pools import MISC
-from core.errors import NoSuchBucket, NoSuchVersion
-from core.ranges import ByteRange
 from objects.encryption import data_keys
 from objects.engine import reading
 from objects.metadata.found import Found, Question, locations_of
@@ -23,8 +20,11 @@ from objects.segments import Located, Stream
 from objects.store import Store
 from objects.values import wire
 from objects.values.envelope import SSE_C, Envelope
-from objstore_namespace.mirror.items import Row
-from objstore_namespace.routing import sees_copies
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import NoSuchBucket, NoSuchVersion
+from objstore_core.base.ranges import ByteRange
+from objstore_features.namespace.mirror.items import Row
+from objstore_features.namespace.routing import sees_copies
 
 
 class StoredBody:

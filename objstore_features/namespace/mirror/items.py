@@ -10,7 +10,7 @@ from uuid import UUID
 import orjson
 
 from objects.values.staged import STAGED_HEADER
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 Row = dict[str, Any]
 

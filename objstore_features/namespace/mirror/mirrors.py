@@ -8,10 +8,10 @@ from uuid import UUID
 from django.db import transaction
 
 from buckets.models import Bucket
-from jobs.catalogue import MIRROR
-from jobs.enqueue import enqueue
-from objstore_namespace.mirror import tracking
-from objstore_namespace.models import Holding, Mirror
+from objstore_core.jobs.catalogue import MIRROR
+from objstore_core.jobs.enqueue import enqueue
+from objstore_features.namespace.mirror import tracking
+from objstore_features.namespace.models import Holding, Mirror
 
 Purpose, State = Mirror.Purpose, Mirror.State
 

@@ -13,11 +13,6 @@ from typing import Any, TypedDict
 from uuid import UUID, uuid5
 
 from buckets.values import BucketView
-from core import clock
-from core.db.pools import MISC
-from core.errors import InvalidRequest, NoSuchUpload, OperationAborted, SlowDown, StoreError
-from core.io.streams import Body
-from core.names import new_id
 from objects.engine.writing import policy_of_new, tiering_of_new
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row as CommitRow
@@ -26,10 +21,21 @@ from objects.metadata.outcomes import refusal
 from objects.store import Store
 from objects.values.draft import Draft
 from objects.values.staged import STAGED_HEADER
-from objstore_namespace.mirror import copies, data, items, tracking
-from objstore_namespace.mirror.items import Row
-from objstore_namespace.models import Mirror
-from objstore_namespace.transport.calls import operation
+from objstore_core.base import clock
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import (
+    InvalidRequest,
+    NoSuchUpload,
+    OperationAborted,
+    SlowDown,
+    StoreError,
+)
+from objstore_core.base.io.streams import Body
+from objstore_core.base.names import new_id
+from objstore_features.namespace.mirror import copies, data, items, tracking
+from objstore_features.namespace.mirror.items import Row
+from objstore_features.namespace.models import Mirror
+from objstore_features.namespace.transport.calls import operation
 
 _ATTEMPTS = 5
 _STAGED = "SELECT number, id, size FROM part WHERE upload_id = %s ORDER BY number"

@@ -14,11 +14,11 @@ from django.db.models.functions import Now
 from buckets import control
 from buckets.directory import DIVERGED, FENCED, INCOMING, ROLE, STANDBY
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
-from core import failpoints
-from objstore_django import statements
-from objstore_namespace.mirror import mirrors, settings
-from objstore_namespace.models import Holding, Mirror
-from tenants import audit
+from objstore_core.base import failpoints
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
+from objstore_features.namespace.mirror import mirrors, settings
+from objstore_features.namespace.models import Holding, Mirror
 
 # The role of a writable home.
 HOME = ""

@@ -12,17 +12,24 @@ from django.db.models import Count, Q, Sum
 
 from buckets.directory import DIVERGED, FENCED, FORMER, INCOMING
 from buckets.models import Bucket, NamespaceEntry
-from core import failpoints
-from core.errors import InvalidBucketState, OperationAborted
-from core.observability import metrics
-from objstore_namespace import membership, reconcile
-from objstore_namespace.directory import names
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import copies, mirrors, roles, settings, tracking, verification
-from objstore_namespace.mirror.sender import Sender
-from objstore_namespace.models import Holding, Mirror, PendingItem
-from objstore_namespace.transport import calls
-from replication.models import Transfer
+from objstore_core.base import failpoints
+from objstore_core.base.errors import InvalidBucketState, OperationAborted
+from objstore_core.base.observability import metrics
+from objstore_features.namespace import membership, reconcile
+from objstore_features.namespace.directory import names
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import (
+    copies,
+    mirrors,
+    roles,
+    settings,
+    tracking,
+    verification,
+)
+from objstore_features.namespace.mirror.sender import Sender
+from objstore_features.namespace.models import Holding, Mirror, PendingItem
+from objstore_features.namespace.transport import calls
+from objstore_features.replication.models import Transfer
 
 Purpose, State = Mirror.Purpose, Mirror.State
 

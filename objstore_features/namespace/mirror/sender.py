@@ -16,17 +16,25 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet
 
 from buckets.models import Bucket
-from core import clock, failpoints
-from core.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
-from core.observability import metrics
 from objects import blocking
 from objects.store import Store
-from objstore_django import statements
-from objstore_namespace.membership import Membership
-from objstore_namespace.mirror import copies, data, items, mirrors, receiver, settings, tracking
-from objstore_namespace.mirror.items import Row
-from objstore_namespace.models import Mirror, PendingItem
-from objstore_namespace.transport import calls
+from objstore_core.base import clock, failpoints
+from objstore_core.base.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.mirror import (
+    copies,
+    data,
+    items,
+    mirrors,
+    receiver,
+    settings,
+    tracking,
+)
+from objstore_features.namespace.mirror.items import Row
+from objstore_features.namespace.models import Mirror, PendingItem
+from objstore_features.namespace.transport import calls
 
 BATCH_ITEMS = 200
 BATCH_BYTES = 256 << 20

@@ -23,17 +23,18 @@ from buckets.containers import open_key
 from buckets.models import Bucket, BucketDocument, TempUrlKey
 from buckets.storage_classes import REGISTERED, check_transitions, with_built_in
 from buckets.values import BucketView
-from core import crypto
-from core.errors import StoreError
-from kms import control as kms
-from objstore_django import statements
-from objstore_events.models import EventTarget
-from objstore_inventory.models import InventoryReport
-from objstore_namespace.directory import arns
-from objstore_namespace.models import Holding
-from replication import backlog, claims, links
-from replication.models import Link, Remote
-from tenants.iam import principals
+from objstore_core.base import crypto
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers import statements
+from objstore_core.kms import control as kms
+from objstore_core.tenants.iam import principals
+from objstore_features.events.models import EventTarget
+from objstore_features.inventory.models import InventoryReport
+from objstore_features.namespace.directory import arns
+from objstore_features.namespace.models import Holding
+from objstore_features.replication.models import Link, Remote
+from objstore_features.replication.peers import claims
+from objstore_features.replication.transfers import backlog, links
 
 Settings = dict[str, Any]
 

@@ -10,9 +10,9 @@ from buckets.configuration.access_logging import BucketLogging
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
 from objects.values import swift_headers
 from objects.values.segment_containers import partners_of
-from objstore_django import statements
-from objstore_inventory.models import InventoryReport
-from replication.models import Link
+from objstore_core.django_helpers import statements
+from objstore_features.inventory.models import InventoryReport
+from objstore_features.replication.models import Link
 
 # Manifests have no index, so only this many of the bucket's versions are looked at.
 _HAS_MANIFEST = """

@@ -7,12 +7,12 @@ from typing import Any
 
 from django.db import transaction
 
-from core.errors import ResyncRequired
-from jobs.models import FeedCursor
-from journal import feed
-from objstore_django import statements
-from objstore_namespace import locks
-from objstore_namespace.models import Mirror
+from objstore_core.base.errors import ResyncRequired
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.namespace import locks
+from objstore_features.namespace.models import Mirror
+from storage_nodes.journal import feed
 
 CONSUMER = "namespace"
 # Where a comparison begins: before the first version.

@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from core.errors import InvalidBucketState
 from objects import blocking
 from objects.store import Store
-from objstore_namespace.mirror import data, items, receiver
-from objstore_namespace.mirror.items import Row
-from objstore_namespace.mirror.sender import Sender
-from objstore_namespace.models import PendingItem
-from objstore_namespace.transport import calls
+from objstore_core.base.errors import InvalidBucketState
+from objstore_features.namespace.mirror import data, items, receiver
+from objstore_features.namespace.mirror.items import Row
+from objstore_features.namespace.mirror.sender import Sender
+from objstore_features.namespace.models import PendingItem
+from objstore_features.namespace.transport import calls
 
 _PAGE_VERSIONS = 200
 _PAGE_BYTES = 128 << 20

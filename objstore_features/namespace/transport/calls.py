@@ -8,13 +8,13 @@ from typing import Any, TypeVar
 
 import orjson
 
-from core.errors import CellUnavailable, IncompleteBody, InternalError, StoreError
-from core.io import bridge, progress
-from core.io.streams import Body
-from objstore_namespace.membership import Membership
-from objstore_namespace.transport import trust
-from objstore_namespace.transport.connection import Connection
-from objstore_namespace.transport.pool import Pool, pool_of
+from objstore_core.base.errors import CellUnavailable, IncompleteBody, InternalError, StoreError
+from objstore_core.base.io import bridge, progress
+from objstore_core.base.io.streams import Body
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.transport import trust
+from objstore_features.namespace.transport.connection import Connection
+from objstore_features.namespace.transport.pool import Pool, pool_of
 
 F = TypeVar("F", bound=Callable[..., Any])
 

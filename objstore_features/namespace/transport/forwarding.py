@@ -11,15 +11,15 @@ from typing import Any
 
 import msgspec
 
-from core.config import config
-from core.errors import CellUnavailable
-from core.io.incoming import Receive
-from core.observability import metrics
-from objstore_namespace.membership import Membership
-from objstore_namespace.routing import Destination
-from objstore_namespace.transport import trust
-from objstore_namespace.transport.connection import Connection, Head, Headers
-from objstore_namespace.transport.pool import Pool, pool_of
+from objstore_core.base.config import config
+from objstore_core.base.errors import CellUnavailable
+from objstore_core.base.io.incoming import Receive
+from objstore_core.base.observability import metrics
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.routing import Destination
+from objstore_features.namespace.transport import trust
+from objstore_features.namespace.transport.connection import Connection, Head, Headers
+from objstore_features.namespace.transport.pool import Pool, pool_of
 
 Scope = dict[str, Any]
 Send = Callable[[dict[str, Any]], Awaitable[None]]

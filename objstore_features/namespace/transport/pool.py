@@ -9,13 +9,13 @@ from collections.abc import Awaitable
 from time import monotonic
 from typing import TypeVar
 
-from core.config import config
-from core.errors import CellUnavailable
-from objstore_namespace.membership import Membership
-from objstore_namespace.transport import trust
-from objstore_namespace.transport.connection import Connection
+from objstore_core.base.config import config
+from objstore_core.base.errors import CellUnavailable
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.transport import trust
+from objstore_features.namespace.transport.connection import Connection
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("objstore_namespace.transport.pool")
 
 T = TypeVar("T")
 

@@ -10,7 +10,7 @@ import hmac
 import ssl
 from functools import lru_cache
 
-from objstore_namespace.membership import Membership
+from objstore_features.namespace.membership import Membership
 from storage_nodes.node import tls
 
 HEADER = b"x-objstore-cell"

@@ -11,7 +11,6 @@ import msgspec
 from buckets.configuration.acl import BUCKET_OWNER, FULL_CONTROL, OWNER, Acl, Grant
 from buckets.configuration.replication import REPLICA
 from buckets.values import BucketView
-from core.db.pools import MISC
 from objects.access.authorization import require_acl_accepted
 from objects.access.parameters import Parameters
 from objects.encryption import data_keys
@@ -22,9 +21,11 @@ from objects.values.client import Client
 from objects.values.draft import Draft
 from objects.values.envelope import EncryptionRequest
 from objects.values.lock_state import UNLOCKED, Lock
-from replication import permissions, protection
-from replication.manifest import Manifest
-from replication.permissions import Permission, unless_denied
+from objstore_core.base.db.pools import MISC
+from objstore_features.replication.access import permissions
+from objstore_features.replication.access.permissions import Permission, unless_denied
+from objstore_features.replication.formats import protection
+from objstore_features.replication.formats.manifest import Manifest
 
 OWNER_OVERRIDE = Permission("s3:ObjectOwnerOverrideToBucketOwner", needs_allow=False)
 
@@ -42,7 +43,7 @@ class Writer:
     found: Found
     client: Client
     is_import: bool = False
-    # See `replication.principal.is_author`.
+    # See `objstore_features.replication.access.principal.is_author`.
     is_author: bool = False
 
     @property

@@ -8,7 +8,6 @@ from copy import copy
 from dataclasses import dataclass, replace
 
 from buckets.values import BucketView
-from core.errors import AccessDenied, NoSuchBucket
 from objects.access.authorization import check_now_and_at_commit
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
@@ -16,10 +15,11 @@ from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest, Overrides
 from objects.metadata.found import Found, VersionView
 from objects.values.client import Client, ClientInfo
-from tenants.access import ALLOW_ALL
-from tenants.policy.parser import compile_policy
-from tenants.policy.statements import Decision, Policy, Statement
-from tenants.principal import Caller
+from objstore_core.base.errors import AccessDenied, NoSuchBucket
+from objstore_core.tenants.access import ALLOW_ALL
+from objstore_core.tenants.policy.parser import compile_policy
+from objstore_core.tenants.policy.statements import Decision, Policy, Statement
+from objstore_core.tenants.principal import Caller
 
 # A job's reads and writes never leave the store, so they count as secure, signed requests.
 INTERNAL = ClientInfo(secure=True, auth_type="REST-HEADER", signature_version="AWS4-HMAC-SHA256")

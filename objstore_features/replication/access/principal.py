@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from buckets.values import BucketView
-from core import clock
-from core.errors import AccessDenied, NoSuchBucket
 from objects.access.authorization import check_now_and_at_commit
 from objects.metadata.found import Found, Question
 from objects.store import Store
-from replication.links import delegation_of
-from replication.models import Link
-from tenants.delegation import Delegation
-from tenants.iam import delegating
-from tenants.principal import Caller
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, NoSuchBucket
+from objstore_core.tenants.delegation import Delegation
+from objstore_core.tenants.iam import delegating
+from objstore_core.tenants.principal import Caller
+from objstore_features.replication.models import Link
+from objstore_features.replication.transfers.links import delegation_of
 
 # A running job notices a change of its principal's policies after so long.
 MAX_AGE_S = 1.0

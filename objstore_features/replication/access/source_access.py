@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from objects.values import wire
-from replication import permissions
-from replication.changes import Change
-from replication.models import Transfer
-from replication.permissions import INTERNAL, Permission, unless_denied
-from replication.principal import Principal
+from objstore_features.replication.access import permissions
+from objstore_features.replication.access.permissions import INTERNAL, Permission, unless_denied
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.models import Transfer
+from objstore_features.replication.transfers.changes import Change
 
 REPLICATE = Permission("s3:GetObjectVersionForReplication")
 # Whoever is denied an object must not get it as a replica.

@@ -5,15 +5,15 @@ from __future__ import annotations
 from django.db.models import BooleanField, ExpressionWrapper, Q, QuerySet
 
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
-from jobs.models import Job
 from objects.access import authorization
 from objects.access.listings import authorize_listing
 from objects.access.parameters import NO_PARAMETERS
 from objects.access.requester import Requester
 from objects.engine.bucket_changes import actor_of
 from objects.store import Store
-from replication.links import all_links, verify
-from replication.models import Link
+from objstore_core.jobs.models import Job
+from objstore_features.replication.models import Link
+from objstore_features.replication.transfers.links import all_links, verify
 
 
 async def of_bucket(store: Store, who: Requester, bucket_name: str) -> QuerySet[Link]:

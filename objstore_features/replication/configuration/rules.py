@@ -9,23 +9,25 @@ from dataclasses import replace
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import ENABLED
 from buckets.values import BucketView
-from core.errors import InvalidArgument, InvalidRequest
 from objects.access import authorization
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
 from objects.metadata.found import Found
 from objects.store import Store
 from objects.values.client import Client
-from replication import backlog, claims, links, permissions, source_access
-from replication.destination_access import OWNER_OVERRIDE
-from replication.models import Link
-from replication.permissions import INTERNAL, Permission, unless_denied
-from replication.principal import is_author
-from tenants.delegation import Delegation
-from tenants.iam import delegating
-from tenants.iam.actors import connection_keys
-from tenants.policy.parser import ARN_PREFIX
-from tenants.principal import SYSTEM, Caller
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.tenants.delegation import Delegation
+from objstore_core.tenants.iam import delegating
+from objstore_core.tenants.iam.actors import connection_keys
+from objstore_core.tenants.policy.parser import ARN_PREFIX
+from objstore_core.tenants.principal import SYSTEM, Caller
+from objstore_features.replication.access import permissions, source_access
+from objstore_features.replication.access.destination_access import OWNER_OVERRIDE
+from objstore_features.replication.access.permissions import INTERNAL, Permission, unless_denied
+from objstore_features.replication.access.principal import is_author
+from objstore_features.replication.models import Link
+from objstore_features.replication.peers import claims
+from objstore_features.replication.transfers import backlog, links
 
 # Gets the present rules under the bucket's lock, and raises to prevent the change.
 Precondition = Callable[[ReplicationConfiguration | None], None]

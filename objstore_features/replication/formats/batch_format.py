@@ -13,8 +13,8 @@ from typing import Annotated, Literal, NamedTuple
 import msgspec
 from msgspec import Meta
 
-from core.errors import BadDigest, IncompleteBody, InvalidArgument, StoreError
-from core.io.streams import Body
+from objstore_core.base.errors import BadDigest, IncompleteBody, InvalidArgument, StoreError
+from objstore_core.base.io.streams import Body
 
 MAX_ITEMS = 64
 MAX_BODY_BYTES = 2 << 20

@@ -11,9 +11,13 @@ from collections.abc import AsyncIterator
 
 from crc32c import crc32c
 
-from core.errors import BadDigest, IncompleteBody, InvalidArgument
-from core.io.streams import SMALL, Body, Whole
-from replication.manifest import MAX_MANIFEST_BYTES, Manifest, parse_manifest
+from objstore_core.base.errors import BadDigest, IncompleteBody, InvalidArgument
+from objstore_core.base.io.streams import SMALL, Body, Whole
+from objstore_features.replication.formats.manifest import (
+    MAX_MANIFEST_BYTES,
+    Manifest,
+    parse_manifest,
+)
 
 BLOCK_BYTES = 1 << 20
 _DAMAGED = "The replica's bytes were damaged in transit."

@@ -9,8 +9,8 @@ from itertools import groupby
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from objstore_django import statements
-from replication.errors import Refused
+from objstore_core.django_helpers import statements
+from objstore_features.replication.errors import Refused
 
 PAGE = 1000
 MAX_FINDINGS = 1000

@@ -9,10 +9,10 @@ from uuid import UUID
 import msgspec
 from msgspec import Meta
 
-from core.errors import InvalidArgument
-from core.hashing.checksums import ALGORITHMS
 from objects.values.chunks import PIECE_BYTES, stored_size
 from objects.values.envelope import SSE_C
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.hashing.checksums import ALGORITHMS
 
 # Version 1 senders require exactly this, so later versions are listed in a header of their own.
 PROTOCOL = 1

@@ -9,12 +9,12 @@ import msgspec
 from buckets.configuration.encryption import SSE_KMS, BucketEncryption
 from buckets.configuration.replication import ReplicationRule
 from buckets.values import BucketView
-from core.errors import InvalidRequest
 from objects.models import Version
 from objects.values.encryption_headers import check_context
 from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
 from objects.values.lock_state import Lock
-from replication.manifest import Encryption, Manifest, ObjectLock
+from objstore_core.base.errors import InvalidRequest
+from objstore_features.replication.formats.manifest import Encryption, Manifest, ObjectLock
 
 
 def encryption_to_send(version: Version, rule: ReplicationRule | None) -> Encryption | None:

@@ -4,7 +4,7 @@ import django.db.models.deletion
 import django.db.models.functions.datetime
 from django.db import migrations, models
 
-import core.names
+import objstore_core.base.names
 
 
 class Migration(migrations.Migration):
@@ -22,7 +22,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("name", models.TextField(unique=True)),
@@ -65,7 +68,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("destination", models.TextField()),
@@ -102,7 +108,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("buckets", models.JSONField()),
@@ -191,7 +200,10 @@ class Migration(migrations.Migration):
                 (
                     "id",
                     models.UUIDField(
-                        default=core.names.new_id, editable=False, primary_key=True, serialize=False
+                        default=objstore_core.base.names.new_id,
+                        editable=False,
+                        primary_key=True,
+                        serialize=False,
                     ),
                 ),
                 ("identity", models.UUIDField()),

@@ -9,8 +9,8 @@ import ipaddress
 import socket
 from contextlib import suppress
 
-from core.errors import AccessDenied
-from replication.models import Link
+from objstore_core.base.errors import AccessDenied
+from objstore_features.replication.models import Link
 
 
 def server_of(endpoint: str) -> tuple[str, int | None]:

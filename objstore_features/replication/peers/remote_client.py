@@ -14,11 +14,11 @@ from xml.etree import ElementTree
 import urllib3
 from botocore.exceptions import BotoCoreError, ClientError
 
-from core.io import deadline
-from core.io.streams import PIECE
-from replication import unknown_elements
-from replication.models import Remote
-from tenants.keyring import keyring
+from objstore_core.base.io import deadline
+from objstore_core.base.io.streams import PIECE
+from objstore_core.tenants.keyring import keyring
+from objstore_features.replication.models import Remote
+from objstore_features.replication.peers import unknown_elements
 
 CONNECT_S = 5
 # For a whole exchange, or for each stretch of a long transfer.

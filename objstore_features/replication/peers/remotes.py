@@ -12,22 +12,29 @@ import urllib3
 from django.db import IntegrityError, transaction
 
 from buckets.configuration.replication import REMOTE_NAME
-from core.errors import (
+from objstore_core.base.errors import (
     DeleteConflict,
     EntityAlreadyExists,
     InvalidArgument,
     InvalidRequest,
     NoSuchEntity,
 )
-from core.io import deadline
-from core.wording import counted
-from objstore_django.dependents import Dependent
-from replication import backlog, claims
-from replication.manifest import PROTOCOL, SUBRESOURCE
-from replication.models import Remote
-from replication.remote_client import CLIENT_ERRORS, CONNECT_S, RemoteClient, error_code, secret_of
-from tenants import accounts, audit
-from tenants.keyring import keyring
+from objstore_core.base.io import deadline
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.dependents import Dependent
+from objstore_core.tenants import accounts, audit
+from objstore_core.tenants.keyring import keyring
+from objstore_features.replication.formats.manifest import PROTOCOL, SUBRESOURCE
+from objstore_features.replication.models import Remote
+from objstore_features.replication.peers import claims
+from objstore_features.replication.peers.remote_client import (
+    CLIENT_ERRORS,
+    CONNECT_S,
+    RemoteClient,
+    error_code,
+    secret_of,
+)
+from objstore_features.replication.transfers import backlog
 
 MIN_BANDWIDTH = 64 << 10
 

@@ -8,24 +8,25 @@ from copy import copy
 from dataclasses import replace
 from functools import partial
 
-from core import request_context
-from core.errors import InvalidArgument, NoSuchBucket
-from core.io.streams import Body, Whole
-from core.names import check_key
 from objects.access import authorization
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.access.screening import screen
 from objects.services import admission
 from objects.store import Store
-from replication import framing, inventory, permissions
-from replication.backlog import ORIGIN
-from replication.batch_format import Item
-from replication.destination_access import Writer
-from replication.manifest import Manifest, Progress
-from replication.permissions import Permission
-from replication.receive import commit
-from replication.staging import receive_piece
+from objstore_core.base import request_context
+from objstore_core.base.errors import InvalidArgument, NoSuchBucket
+from objstore_core.base.io.streams import Body, Whole
+from objstore_core.base.names import check_key
+from objstore_features.replication.access import permissions
+from objstore_features.replication.access.destination_access import Writer
+from objstore_features.replication.access.permissions import Permission
+from objstore_features.replication.formats import framing, inventory
+from objstore_features.replication.formats.batch_format import Item
+from objstore_features.replication.formats.manifest import Manifest, Progress
+from objstore_features.replication.receiving.receive import commit
+from objstore_features.replication.receiving.staging import receive_piece
+from objstore_features.replication.transfers.backlog import ORIGIN
 
 
 async def apply(

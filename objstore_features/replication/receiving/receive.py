@@ -10,10 +10,6 @@ from buckets.configuration.acl import GROUPS, Acl
 from buckets.configuration.replication import REPLICA
 from buckets.models import ENABLED
 from buckets.values import BucketView
-from core import clock
-from core.errors import InvalidArgument, InvalidBucketState, RequestTimeTooSkewed, StoreError
-from core.io.streams import Body
-from core.names import is_hex
 from objects.encryption import data_keys
 from objects.engine.writing import commit_taken, described, take_version
 from objects.ingest.intake import Taken
@@ -23,9 +19,19 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.draft import Draft
 from objects.values.validation import STORED_HEADERS, check_object
-from replication import destination_access, protection
-from replication.destination_access import Writer
-from replication.manifest import Manifest
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    InvalidArgument,
+    InvalidBucketState,
+    RequestTimeTooSkewed,
+    StoreError,
+)
+from objstore_core.base.io.streams import Body
+from objstore_core.base.names import is_hex
+from objstore_features.replication.access import destination_access
+from objstore_features.replication.access.destination_access import Writer
+from objstore_features.replication.formats import protection
+from objstore_features.replication.formats.manifest import Manifest
 
 
 async def commit(

@@ -14,10 +14,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from core.db.pools import MISC
-from core.errors import BadDigest, NoSuchKey, NoSuchUpload
-from core.io.streams import EMPTY, Body
-from core.names import new_id
 from objects.encryption import data_keys
 from objects.engine import parts
 from objects.engine.quotas import check_room
@@ -32,9 +28,14 @@ from objects.store import Store
 from objects.values import chunks
 from objects.values.draft import Draft
 from objects.values.staged import STAGED_HEADER
-from replication import protection, receive
-from replication.destination_access import Writer
-from replication.manifest import Manifest, Progress
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import BadDigest, NoSuchKey, NoSuchUpload
+from objstore_core.base.io.streams import EMPTY, Body
+from objstore_core.base.names import new_id
+from objstore_features.replication.access.destination_access import Writer
+from objstore_features.replication.formats import protection
+from objstore_features.replication.formats.manifest import Manifest, Progress
+from objstore_features.replication.receiving import receive
 
 # No S3 request can give a part an ETag with this ending.
 _ETAG_SUFFIX = "-staged"

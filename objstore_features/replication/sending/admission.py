@@ -13,10 +13,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from core import clock
-from core.config import config
-from jobs.step import NotYet
-from replication.errors import Unavailable
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.jobs.step import NotYet
+from objstore_features.replication.errors import Unavailable
 
 # A run that takes longer has outlasted its time slice because it was waiting for the remote.
 SLOW_S = 25.0

@@ -11,17 +11,19 @@ from django.db import transaction
 
 from buckets.configuration.replication import PENDING, REPLICA, ReplicationConfiguration
 from buckets.values import BucketView
-from core.errors import AccessDenied
-from core.io import bridge
 from objects import blocking
 from objects.models import Version
-from objstore_django import statements
-from replication import backlog, inventory, source_access
-from replication.changes import Change
-from replication.inventory import Entry, Report
-from replication.models import Link, Selection, Transfer
-from replication.principal import Principal
-from replication.targets.base import Target
+from objstore_core.base.errors import AccessDenied
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
+from objstore_features.replication.access import source_access
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.formats import inventory
+from objstore_features.replication.formats.inventory import Entry, Report
+from objstore_features.replication.models import Link, Selection, Transfer
+from objstore_features.replication.targets.base import Target
+from objstore_features.replication.transfers import backlog
+from objstore_features.replication.transfers.changes import Change
 
 KEYS_PER_STEP = 200
 

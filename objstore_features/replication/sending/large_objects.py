@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
-from core.errors import NoSuchBucket
 from objects.metadata.found import Question
 from objects.services.large_objects import assembly, segments
 from objects.values import swift_headers, wire
-from replication.changes import Change
-from replication.errors import Refused
+from objstore_core.base.errors import NoSuchBucket
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.transfers.changes import Change
 
 
 async def require_segments_replicated(change: Change) -> None:

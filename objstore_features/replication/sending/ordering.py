@@ -14,10 +14,10 @@ from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
 from objects.services.lifecycle.selection import PREFER_INDEXES
-from objstore_django import statements
-from replication.backlog import FAILED_AFTER
-from replication.models import SIZE_CLASSES, Link, Transfer
-from replication.pump import size_class
+from objstore_core.django_helpers import statements
+from objstore_features.replication.models import SIZE_CLASSES, Link, Transfer
+from objstore_features.replication.transfers.backlog import FAILED_AFTER
+from objstore_features.replication.transfers.pump import size_class
 
 _ROWS_AT_ONCE = 1024
 

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from core.wording import counted
-from objstore_django.commands import table
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.commands import table
 
 # The exit status of a command that found something to be missing or different.
 DIFFERS = 3

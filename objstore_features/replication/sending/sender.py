@@ -15,25 +15,27 @@ from django.db.models import Exists, OuterRef
 from django.db.models.functions import Now
 
 from buckets.values import BucketView
-from core.errors import StoreError
-from core.io import bridge
-from core.observability import metrics
 from objects import blocking
 from objects.models import Version
-from objstore_django import statements
-from replication import backlog, large_objects, links, ordering, source_access
-from replication.changes import Change
-from replication.errors import Down, Refused, SendAlone, Unavailable, reason_of
-from replication.links import delegation_of
-from replication.models import Link, Transfer
-from replication.principal import Principal
-from replication.pump import LARGE_BEGUN, SMALL_QUEUE, Pump, Work
-from replication.targets.base import Target
-from replication.targets.local import LocalTarget
-from replication.targets.objstore import ObjstoreTarget
-from replication.targets.plain import PlainTarget
+from objstore_core.base.errors import StoreError
+from objstore_core.base.io import bridge
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_features.replication.access import source_access
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Down, Refused, SendAlone, Unavailable, reason_of
+from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.sending import large_objects, ordering
+from objstore_features.replication.targets.base import Target
+from objstore_features.replication.targets.local import LocalTarget
+from objstore_features.replication.targets.objstore import ObjstoreTarget
+from objstore_features.replication.targets.plain import PlainTarget
+from objstore_features.replication.transfers import backlog, links
+from objstore_features.replication.transfers.changes import Change
+from objstore_features.replication.transfers.links import delegation_of
+from objstore_features.replication.transfers.pump import LARGE_BEGUN, SMALL_QUEUE, Pump, Work
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("replication.sender")
 
 MAX_BACKOFF_S = 300
 OUTAGE_WAIT_S = 10.0

@@ -9,18 +9,18 @@ from uuid import UUID
 
 from msgspec.structs import replace
 
-from core.errors import NoSuchKey
-from core.io.streams import EMPTY, Body
-from replication.changes import Change
-from replication.errors import Refused
-from replication.inventory import Entry
-from replication.manifest import Manifest, Piece, Progress
-from replication.models import Transfer
-from replication.pump import piece_bytes, size_class
+from objstore_core.base.errors import NoSuchKey
+from objstore_core.base.io.streams import EMPTY, Body
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats.inventory import Entry
+from objstore_features.replication.formats.manifest import Manifest, Piece, Progress
+from objstore_features.replication.models import Transfer
+from objstore_features.replication.transfers.changes import Change
+from objstore_features.replication.transfers.pump import piece_bytes, size_class
 
 
 class Target(ABC):
-    """Its coroutines run on the loop of `core.io.bridge`."""
+    """Its coroutines run on the loop of `objstore_core.base.io.bridge`."""
 
     # Whether `entries` lists every version by identity, or only the current objects.
     keeps_identity = True

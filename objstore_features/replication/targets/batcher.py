@@ -12,13 +12,13 @@ from http import HTTPStatus
 
 import msgspec
 
-from replication import batch_format
-from replication.batch_format import Item, Response, Result
-from replication.errors import Refused, SendAlone, reason_of
-from replication.manifest import DIGEST_HEADER, SUBRESOURCE
-from replication.targets.http import RemoteBucket, error_of
+from objstore_features.replication.errors import Refused, SendAlone, reason_of
+from objstore_features.replication.formats import batch_format
+from objstore_features.replication.formats.batch_format import Item, Response, Result
+from objstore_features.replication.formats.manifest import DIGEST_HEADER, SUBRESOURCE
+from objstore_features.replication.targets.http import RemoteBucket, error_of
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("replication.targets.batcher")
 
 CONNECTIONS = 4
 # Of a batch's items together. It leaves room for the index within `batch_format.MAX_BODY_BYTES`.

@@ -16,20 +16,25 @@ from urllib.parse import quote, urlencode
 import aiohttp
 from yarl import URL
 
-from core.errors import NoSuchKey, NoSuchObjectLockConfiguration, NoSuchUpload, StoreError
-from core.signing.sigv4 import UNSIGNED
-from core.signing.sigv4_client import Signer
-from replication import remote_client
-from replication.changes import READ_S
-from replication.errors import Down, Refused, Unavailable
-from replication.models import Remote
-from replication.remote_client import (
+from objstore_core.base.errors import (
+    NoSuchKey,
+    NoSuchObjectLockConfiguration,
+    NoSuchUpload,
+    StoreError,
+)
+from objstore_core.base.signing.sigv4 import UNSIGNED
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_features.replication.errors import Down, Refused, Unavailable
+from objstore_features.replication.models import Remote
+from objstore_features.replication.peers import remote_client
+from objstore_features.replication.peers.remote_client import (
     CONNECT_S,
     LISTING_FACTOR,
     MAX_ANSWER_BYTES,
     MIN_BYTES_PER_S,
     secret_of,
 )
+from objstore_features.replication.transfers.changes import READ_S
 
 _BUSY_STATUSES = (502, 503, 504)
 _DOWN_STATUSES = (429, 507)

@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from buckets.values import BucketView
-from core.errors import NoSuchBucket
-from core.io import bridge
-from core.io.streams import Body
-from core.request_context import RequestContext, acting_as
 from objects.store import Store
-from replication import inventory, permissions, receive
-from replication.backlog import ORIGIN
-from replication.changes import Change
-from replication.destination_access import OWNER_OVERRIDE, Writer
-from replication.errors import Down
-from replication.manifest import Manifest, Progress
-from replication.permissions import INTERNAL, unless_denied
-from replication.principal import Principal
-from replication.staging import receive_piece
-from replication.targets.base import IdentityTarget
+from objstore_core.base.errors import NoSuchBucket
+from objstore_core.base.io import bridge
+from objstore_core.base.io.streams import Body
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_features.replication.access import permissions
+from objstore_features.replication.access.destination_access import OWNER_OVERRIDE, Writer
+from objstore_features.replication.access.permissions import INTERNAL, unless_denied
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Down
+from objstore_features.replication.formats import inventory
+from objstore_features.replication.formats.manifest import Manifest, Progress
+from objstore_features.replication.receiving import receive
+from objstore_features.replication.receiving.staging import receive_piece
+from objstore_features.replication.targets.base import IdentityTarget
+from objstore_features.replication.transfers.backlog import ORIGIN
+from objstore_features.replication.transfers.changes import Change
 
 
 class LocalTarget(IdentityTarget):

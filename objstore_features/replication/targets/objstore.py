@@ -8,18 +8,24 @@ from typing import TypeVar
 
 import msgspec
 
-from core.io import bridge
-from core.io.streams import SMALL, Body
-from replication import framing
-from replication.batch_format import Item
-from replication.changes import Change
-from replication.errors import Refused
-from replication.inventory import AFTER_KEY, Entry
-from replication.manifest import DIGEST_HEADER, SUBRESOURCE, VERSIONS_HEADER, Manifest, Progress
-from replication.models import Remote
-from replication.targets.base import IdentityTarget
-from replication.targets.batcher import Batcher
-from replication.targets.http import RemoteBucket
+from objstore_core.base.io import bridge
+from objstore_core.base.io.streams import SMALL, Body
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats import framing
+from objstore_features.replication.formats.batch_format import Item
+from objstore_features.replication.formats.inventory import AFTER_KEY, Entry
+from objstore_features.replication.formats.manifest import (
+    DIGEST_HEADER,
+    SUBRESOURCE,
+    VERSIONS_HEADER,
+    Manifest,
+    Progress,
+)
+from objstore_features.replication.models import Remote
+from objstore_features.replication.targets.base import IdentityTarget
+from objstore_features.replication.targets.batcher import Batcher
+from objstore_features.replication.targets.http import RemoteBucket
+from objstore_features.replication.transfers.changes import Change
 
 T = TypeVar("T")
 

@@ -9,20 +9,20 @@ from uuid import UUID
 
 import orjson
 
-from core.db.pools import MISC
-from core.errors import NoSuchKey
 from objects.store import Store
-from objstore_django import statements
-from replication.changes import Change
-from replication.errors import Unavailable, reason_of
-from replication.inventory import Entry
-from replication.manifest import Manifest
-from replication.models import Link, Remote, Transfer
-from replication.remote_client import CLIENT_ERRORS, RemoteClient
-from replication.targets import plain_protection, plain_versions
-from replication.targets.base import Target
-from replication.targets.http import RemoteBucket
-from replication.targets.plain_upload import PlainUpload
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import NoSuchKey
+from objstore_core.django_helpers import statements
+from objstore_features.replication.errors import Unavailable, reason_of
+from objstore_features.replication.formats.inventory import Entry
+from objstore_features.replication.formats.manifest import Manifest
+from objstore_features.replication.models import Link, Remote, Transfer
+from objstore_features.replication.peers.remote_client import CLIENT_ERRORS, RemoteClient
+from objstore_features.replication.targets import plain_protection, plain_versions
+from objstore_features.replication.targets.base import Target
+from objstore_features.replication.targets.http import RemoteBucket
+from objstore_features.replication.targets.plain_upload import PlainUpload
+from objstore_features.replication.transfers.changes import Change
 
 _ONE = "FROM replication_plain_replica WHERE link_id = %s AND identity = %s"
 # The transfer becomes a put, which sends nothing if it is repeated. A removed link is left alone.

@@ -6,13 +6,13 @@ from contextlib import suppress
 
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
 from buckets.configuration.object_lock import MODES
-from core.errors import NoSuchObjectLockConfiguration
 from objects.values import encryption_headers as sse
 from objects.values.envelope import SSE_C
 from objects.values.lock_state import UNLOCKED, Lock, format_date, parse_date
-from replication.errors import Refused
-from replication.manifest import Encryption, ObjectLock
-from replication.targets.http import RemoteBucket, xml_value
+from objstore_core.base.errors import NoSuchObjectLockConfiguration
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats.manifest import Encryption, ObjectLock
+from objstore_features.replication.targets.http import RemoteBucket, xml_value
 
 
 def encryption_headers(encryption: Encryption | None) -> dict[str, str]:

@@ -13,20 +13,20 @@ from urllib.parse import quote, urlencode
 
 import orjson
 
-from core import clock
-from core.db.pools import MISC
-from core.errors import IncompleteBody, NoSuchKey, NoSuchUpload
-from core.hashing.checksums import multipart_etag
-from core.io.streams import SMALL, Whole, pieces
-from core.names import is_hex
 from objects.values import swift_headers
-from replication.changes import Change
-from replication.errors import Refused
-from replication.manifest import Manifest
-from replication.pump import piece_bytes, size_class
-from replication.targets import plain_protection, plain_versions
-from replication.targets.http import RemoteBucket, xml_value
-from replication.targets.plain_versions import Listed
+from objstore_core.base import clock
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.errors import IncompleteBody, NoSuchKey, NoSuchUpload
+from objstore_core.base.hashing.checksums import multipart_etag
+from objstore_core.base.io.streams import SMALL, Whole, pieces
+from objstore_core.base.names import is_hex
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats.manifest import Manifest
+from objstore_features.replication.targets import plain_protection, plain_versions
+from objstore_features.replication.targets.http import RemoteBucket, xml_value
+from objstore_features.replication.targets.plain_versions import Listed
+from objstore_features.replication.transfers.changes import Change
+from objstore_features.replication.transfers.pump import piece_bytes, size_class
 
 # S3 documents that completing an upload can take several minutes.
 _COMPLETE_S = 600.0

@@ -10,10 +10,10 @@ from typing import NamedTuple
 from urllib.parse import unquote, unquote_plus
 from xml.etree import ElementTree
 
-from core import clock
-from core.errors import NoSuchKey
-from replication.errors import Refused
-from replication.targets.http import RemoteBucket
+from objstore_core.base import clock
+from objstore_core.base.errors import NoSuchKey
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.targets.http import RemoteBucket
 
 # Servers round times to seconds, and the clocks of their machines differ a little.
 _SLACK = timedelta(seconds=5)

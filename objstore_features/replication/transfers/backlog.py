@@ -11,16 +11,16 @@ from django.db.models import F
 
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.models import BucketDocument
-from core.errors import ResyncRequired
-from jobs.catalogue import REPLICATION_RESYNC
-from jobs.enqueue import enqueue
-from jobs.models import FeedCursor
-from journal import feed
-from journal.changes import ObjectChange
-from objstore_django import statements
-from replication.models import Link, Resync, Transfer
+from objstore_core.base.errors import ResyncRequired
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import REPLICATION_RESYNC
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.replication.models import Link, Resync, Transfer
+from storage_nodes.journal import feed
+from storage_nodes.journal.changes import ObjectChange
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("replication.backlog")
 
 CONSUMER = "replication"
 # The origin of changes that replication makes. They are never passed on, so nothing loops.

@@ -10,18 +10,18 @@ from buckets.configuration.acl import BUCKET_OWNER, Acl
 from buckets.configuration.encryption import SSE_KMS
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.values import BucketView
-from core.errors import DeadlineExceeded, NoSuchVersion
-from core.io.streams import SMALL
-from core.ranges import ByteRange
 from objects.engine.reading import Reading, open_stored, open_version
 from objects.metadata.found import Question, VersionView
 from objects.models import Version
 from objects.store import Store
 from objects.values import wire
-from replication import protection
-from replication.errors import Refused
-from replication.manifest import Checksum, Manifest
-from replication.models import Transfer
+from objstore_core.base.errors import DeadlineExceeded, NoSuchVersion
+from objstore_core.base.io.streams import SMALL
+from objstore_core.base.ranges import ByteRange
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats import protection
+from objstore_features.replication.formats.manifest import Checksum, Manifest
+from objstore_features.replication.models import Transfer
 
 # For each piece that is read here. The version may be on a remote tier, or need a KMS.
 READ_S = 120.0

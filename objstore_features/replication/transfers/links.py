@@ -13,17 +13,17 @@ from buckets import directory
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
 from buckets.models import ENABLED
 from buckets.values import BucketView
-from core import clock
-from core.errors import InvalidArgument, InvalidRequest
-from core.observability import metrics
-from jobs.catalogue import REPLICATION_VERIFY
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from replication import backlog
-from replication.models import Link, Remote, Transfer
-from tenants import audit
-from tenants.delegation import Delegation
-from tenants.iam import delegating
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.observability import metrics
+from objstore_core.jobs.catalogue import REPLICATION_VERIFY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
+from objstore_core.tenants.delegation import Delegation
+from objstore_core.tenants.iam import delegating
+from objstore_features.replication.models import Link, Remote, Transfer
+from objstore_features.replication.transfers import backlog
 
 
 def delegation_of(bucket: BucketView) -> Delegation:

@@ -10,9 +10,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Mapping
 from typing import Any, Generic, TypeVar
 
-from core import clock
-from core.io import bridge
-from replication import models
+from objstore_core.base import clock
+from objstore_core.base.io import bridge
+from objstore_features.replication import models
 
 Key = TypeVar("Key", bound=Hashable)
 Work = Callable[[], Awaitable[None]]

@@ -6,9 +6,9 @@ from uuid import UUID
 
 from django.db import transaction
 
-from objstore_django import statements
-from replication import backlog
-from replication.models import Link, Resync, Tombstone
+from objstore_core.django_helpers import statements
+from objstore_features.replication.models import Link, Resync, Tombstone
+from objstore_features.replication.transfers import backlog
 
 PAGE = 200
 # With this rank, a page starts after all versions of its key.

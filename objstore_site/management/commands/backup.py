@@ -14,27 +14,31 @@ from typing import Any
 from django.core.management.base import CommandError
 from django.db import DatabaseError
 
-from core import clock
-from core.config import config
-from core.errors import BackupDamaged, BackupError, ConfigurationError
-from core.settings import values
-from core.wording import counted
-from objstore_backup import base_backup, catalog, maintenance, restore_test, status
-from objstore_backup.catalog import time_text
-from objstore_backup.destinations.base import Destination
-from objstore_backup.destinations.opening import find_backups, open_destination, uses_drives
-from objstore_backup.models import BackupState
-from objstore_backup.postgres import primary as primaries
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, table
-from objstore_site.backups import restore
-from objstore_site.backups.cluster import DAMAGE_FOUND, FromBackup
-from objstore_site.ha import recovery
-from objstore_site.ha.site import Site
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import BackupDamaged, BackupError, ConfigurationError
+from objstore_core.base.settings import values
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_core.tenants import audit
+from objstore_features.backup import base_backup, catalog, maintenance, restore_test, status
+from objstore_features.backup.catalog import time_text
+from objstore_features.backup.destinations.base import Destination
+from objstore_features.backup.destinations.opening import (
+    find_backups,
+    open_destination,
+    uses_drives,
+)
+from objstore_features.backup.models import BackupState
+from objstore_features.backup.postgres import primary as primaries
+from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
+from objstore_site.recovery import lost_database as recovery
+from objstore_site.recovery import restore
+from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup
 from objstore_site.running import servers_file
 from storage_nodes.cluster.status_text import size_text
-from tenants import audit
 
 
 class Command(NounCommand):

@@ -7,18 +7,18 @@ from typing import Any, cast
 from django.core.management.base import CommandError
 
 from buckets import default_policy
-from core.config import config
 from objects.services.tiers import verification
 from objects.tiers.registered import remote_names
-from objstore_django.commands import ACTOR, Answer, Options
-from objstore_site.ha import selection
-from objstore_site.ha.site import Site
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import ACTOR, Answer, Options
+from objstore_core.tenants import audit
+from objstore_site.failover import selection
+from objstore_site.failover.site import Site
 from objstore_site.hosts import commands, joining, membership, proxy_config, service
 from objstore_site.local.complaint import Complaint
 from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.management.commands import cluster
 from storage_nodes.models import Node
-from tenants import audit
 
 
 class Command(cluster.Command):

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import CommandParser
 
-from objstore_django.commands import StoreCommand
+from objstore_core.django_helpers.commands import StoreCommand
 from objstore_site.command_line import completion
 
 

@@ -9,9 +9,9 @@ import threading
 from types import FrameType
 from typing import Any
 
-from core.config import config
-from core.observability import logs
-from objstore_django.commands import StoreCommand
+from objstore_core.base.config import config
+from objstore_core.base.observability import logs
+from objstore_core.django_helpers.commands import StoreCommand
 from objstore_site.celery import app
 from storage_nodes.cluster import health
 from workers.runtime import dispatcher

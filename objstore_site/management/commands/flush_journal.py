@@ -4,11 +4,11 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from activity import daily
-from core.errors import StoreError
-from objstore_backup import archiver
-from objstore_backup.models import BackupState
-from objstore_django.commands import StoreCommand
+from objstore_core.base.errors import StoreError
+from objstore_core.django_helpers.commands import StoreCommand
+from objstore_features.activity import daily
+from objstore_features.backup import archiver
+from objstore_features.backup.models import BackupState
 from workers.handlers.journaling.journal_flush import flush
 
 

@@ -9,17 +9,17 @@ from datetime import timedelta
 
 from django.core.management.base import CommandError
 
-from core import clock
-from core.config import config, override
-from core.settings import values
 from objects.services import app_keys
 from objects.services.client_settings import ClientSettings
 from objects.services.presign import public_endpoint
-from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, Options
+from objstore_core.base import clock
+from objstore_core.base.config import config, override
+from objstore_core.base.settings import values
+from objstore_core.django_helpers.commands import ACTOR, TEN_YEARS_S, Answer, Options
+from objstore_core.tenants import accounts
+from objstore_core.tenants.management.commands import key
+from objstore_core.tenants.policy.presets import ACCESS_LEVELS
 from objstore_site.processes import listeners
-from tenants import accounts
-from tenants.management.commands import key
-from tenants.policy.presets import ACCESS_LEVELS
 
 
 class Command(key.Command):

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from django.core.management.base import CommandError
 
-from core.config import config
-from core.key_files import Kind, Phase
-from objstore_django.commands import Answer, NounCommand, Options, number
+from objstore_core.base.config import config
+from objstore_core.base.key_files import Kind, Phase
+from objstore_core.django_helpers.commands import Answer, NounCommand, Options, number
 from objstore_site.keys import authority, exporting, passphrase, status
 from objstore_site.keys.rotation import GRACE_S, Rotation
 from objstore_site.local.complaint import Complaint

@@ -11,8 +11,8 @@ from django.core.management.base import CommandError
 from django.db import transaction
 from django.db.models import Max, Sum
 
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from tenants import audit
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.tenants import audit
 
 
 class Command(NounCommand):

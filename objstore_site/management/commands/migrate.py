@@ -20,9 +20,9 @@ from django.db.migrations.executor import MigrationExecutor
 from psycopg.errors import DeadlockDetected, LockNotAvailable
 
 from objects.maintenance import indexes
-from objstore_django.commands import StoreCommand
-from objstore_site import functions
+from objstore_core.django_helpers.commands import StoreCommand
 from objstore_site.command_line.guard import refuse_with_data
+from objstore_site.preparation import functions
 
 _LOCK_TIMEOUT = "SET LOCAL lock_timeout = '2s'"
 _ATTEMPTS = 30

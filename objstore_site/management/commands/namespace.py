@@ -9,15 +9,15 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from core import namespace
-from core.config import config
-from core.errors import StoreError
-from core.wording import counted
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, table
-from objstore_namespace import membership, placing, status
-from objstore_namespace.directory import cells, promotion, propagation, replica
-from objstore_namespace.models import CellStatus, Mirror
-from objstore_namespace.transport import calls
+from objstore_core.base import namespace
+from objstore_core.base.config import config
+from objstore_core.base.errors import StoreError
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_features.namespace import membership, placing, status
+from objstore_features.namespace.directory import cells, promotion, propagation, replica
+from objstore_features.namespace.models import CellStatus, Mirror
+from objstore_features.namespace.transport import calls
 from objstore_site.cell import first_credentials
 from objstore_site.local.home import Home
 

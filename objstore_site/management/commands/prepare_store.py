@@ -19,17 +19,20 @@ from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 
 from buckets.default_policy import apply_setting
-from core.config import Config, config, environment
-from core.errors import StoreError
-from core.namespace import JOINED_FILE
-from jobs import partitions
-from objstore_django.commands import StoreCommand
-from objstore_events import targets
-from objstore_events.models import EventTarget
-from objstore_events.senders import Destination
-from objstore_namespace.directory import tables
-from objstore_namespace.models import Namespace
-from objstore_site import functions
+from objstore_core.base.config import Config, config, environment
+from objstore_core.base.errors import StoreError
+from objstore_core.base.namespace import JOINED_FILE
+from objstore_core.django_helpers.commands import StoreCommand
+from objstore_core.jobs import partitions
+from objstore_core.tenants import accounts, tokens
+from objstore_core.tenants import credentials as keys
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccessKey, Role, Tenant
+from objstore_features.events import targets
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import Destination
+from objstore_features.namespace.directory import tables
+from objstore_features.namespace.models import Namespace
 from objstore_site.cell.first_credentials import SHARED
 from objstore_site.hosts import membership, shared_settings
 from objstore_site.hosts.network import bracketed
@@ -38,14 +41,11 @@ from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
+from objstore_site.preparation import functions
 from objstore_site.server import variables, webhooks
 from storage_nodes.cluster import default_policy
 from storage_nodes.models import Drive
 from storage_nodes.policy import policy
-from tenants import accounts, tokens
-from tenants import credentials as keys
-from tenants.keyring import keyring
-from tenants.models import AccessKey, Role, Tenant
 
 ACTOR = "make run"
 ADMIN = "admin"

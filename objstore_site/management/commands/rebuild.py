@@ -17,20 +17,20 @@ from typing import Any
 from django.core.management import call_command
 from django.core.management.base import CommandError, CommandParser
 
-from core.config import config, environment
-from core.errors import ConfigurationError, StoreError
-from core.wording import counted
-from journal.rebuild.rebuilding import rebuild
-from journal.rebuild.report import Report
-from journal.rebuild.server import serve
-from objstore_django.commands import StoreCommand
-from objstore_events.recovery import restore_queue
-from objstore_site.ha import recovery
-from objstore_site.ha.site import Site
+from objstore_core.base.config import config, environment
+from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.commands import StoreCommand
+from objstore_features.events.recovery import restore_queue
+from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
+from objstore_site.recovery import lost_database as recovery
+from storage_nodes.journal.rebuild.rebuilding import rebuild
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.server import serve
 from storage_nodes.node import added_drives
 from storage_nodes.node.identity import IDENTITY
 

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from objstore_django.commands import StoreCommand
-from s3 import compat_page
+from objstore_api.s3 import compat_page
+from objstore_core.django_helpers.commands import StoreCommand
 
 
 class Command(StoreCommand):

@@ -5,8 +5,8 @@ from typing import Any
 
 from django.core.management.base import CommandParser
 
-from core.config import config
-from objstore_django.commands import StoreCommand, to_json
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import StoreCommand, to_json
 from objstore_site.status.probes import examine
 
 

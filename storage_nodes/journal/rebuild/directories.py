@@ -19,8 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import UUID
 
-from core.errors import ConfigurationError, StoreError
-from journal.rebuild.spool import Spool
+from objstore_core.base.errors import ConfigurationError, StoreError
 from storage_nodes.formats.shard_file import HEADER_SIZE, footer_size, parse_footer
 from storage_nodes.formats.shard_file import parse_header as parse_shard_header
 from storage_nodes.formats.shard_name import (
@@ -33,6 +32,7 @@ from storage_nodes.formats.shard_name import (
     ShardName,
     parse_name,
 )
+from storage_nodes.journal.rebuild.spool import Spool
 from storage_nodes.node import trash
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.identity import IDENTITY, DriveRefused, lock, read_identity

@@ -18,8 +18,9 @@ from typing import Any
 
 import orjson
 
-from core.errors import BadFormat, ShardCorrupt
-from journal.format import (
+from objstore_core.base.errors import BadFormat, ShardCorrupt
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.format import (
     FOOTER_SIZE,
     HEADER_SIZE,
     Entry,
@@ -30,8 +31,7 @@ from journal.format import (
     parse_footer,
     parse_header,
 )
-from journal.rebuild.directories import Directory
-from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.rebuild.directories import Directory
 
 DAMAGED = (ShardCorrupt, BadFormat, OSError)
 

@@ -11,7 +11,7 @@ from uuid import UUID
 
 import psycopg
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from storage_nodes.node import keyfile
 
 

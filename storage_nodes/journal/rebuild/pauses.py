@@ -6,7 +6,7 @@ from typing import Any
 
 import psycopg
 
-from journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.report import Report
 
 # Work that is queued later under the same key joins these rows, and so stays paused.
 _RESTORE = """

@@ -14,18 +14,18 @@ from typing import Any
 
 import psycopg
 
-from core.clock import monotonic
-from core.config import config
-from core.db import conninfo
-from core.errors import ConfigurationError, StoreError
-from core.wording import counted
-from journal.rebuild import directories, history, pauses, tables
-from journal.rebuild.keys import adopt_key, keep_cluster
-from journal.rebuild.remote import RemoteHost
-from journal.rebuild.report import Report
-from journal.rebuild.shards import Reconciler
+from objstore_core.base.clock import monotonic
+from objstore_core.base.config import config
+from objstore_core.base.db import conninfo
+from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.wording import counted
+from objstore_core.tenants.keyring import keyring
+from storage_nodes.journal.rebuild import directories, history, pauses, tables
+from storage_nodes.journal.rebuild.keys import adopt_key, keep_cluster
+from storage_nodes.journal.rebuild.remote import RemoteHost
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.shards import Reconciler
 from storage_nodes.node import keyfile
-from tenants.keyring import keyring
 
 # Runs in the rebuild's transaction once the tables are filled, while the journal is still staged.
 Finisher = Callable[[tables.Connection, history.History, Report], None]

@@ -14,11 +14,11 @@ from uuid import UUID
 import msgspec
 import urllib3
 
-from core import clock
-from core.errors import ConfigurationError
-from journal.rebuild.directories import Directory, FoundShard
-from journal.rebuild.spool import Spool
+from objstore_core.base import clock
+from objstore_core.base.errors import ConfigurationError
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
+from storage_nodes.journal.rebuild.directories import Directory, FoundShard
+from storage_nodes.journal.rebuild.spool import Spool
 from storage_nodes.node import capability, tls
 
 # Surveying a large hard disk takes hours.

@@ -13,11 +13,11 @@ from pathlib import Path
 import msgspec
 from aiohttp import web
 
-from core import clock
-from core.config import Nodes
-from core.errors import CapabilityRefused, ConfigurationError
-from journal.rebuild.directories import Directory, open_all
+from objstore_core.base import clock
+from objstore_core.base.config import Nodes
+from objstore_core.base.errors import CapabilityRefused, ConfigurationError
 from storage_nodes.formats.shard_name import ShardName, parse_name
+from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import capability, keyfile, tls
 
 

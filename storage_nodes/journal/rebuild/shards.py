@@ -21,12 +21,12 @@ from uuid import UUID
 import msgspec
 import psycopg
 
-from core.names import made_at
-from journal.rebuild.directories import Directory, FoundShard
-from journal.rebuild.report import Report
+from objstore_core.base.names import made_at
 from storage_nodes.formats.pack_format import scan
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.rebuild.directories import Directory, FoundShard
+from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.policy import policy
 
 Connection = psycopg.Connection[tuple[Any, ...]]

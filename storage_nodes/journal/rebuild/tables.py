@@ -18,13 +18,13 @@ from uuid import UUID
 import psycopg
 from psycopg import sql
 
-from core.errors import ConfigurationError
-from journal import schema
-from journal.rebuild.bulk_load import without_indexes
-from journal.rebuild.history import History
-from journal.rebuild.report import Report
-from journal.rebuild.succession import Came, Went, superseded
-from journal.registry import BY_NAME, KINDS, ROW_KINDS, TABLES, Table
+from objstore_core.base.errors import ConfigurationError
+from storage_nodes.journal import schema
+from storage_nodes.journal.rebuild.bulk_load import without_indexes
+from storage_nodes.journal.rebuild.history import History
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.succession import Came, Went, superseded
+from storage_nodes.journal.registry import BY_NAME, KINDS, ROW_KINDS, TABLES, Table
 
 SQL = Path(__file__).parent / "sql"
 Connection = psycopg.Connection[tuple[Any, ...]]

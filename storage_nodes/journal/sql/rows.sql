@@ -1,4 +1,4 @@
--- The trigger function of journaled tables (journal/triggers.py). Arguments: kind, codec or ''.
+-- The trigger function of journaled tables (storage_nodes/journal/triggers.py). Arguments: kind, codec or ''.
 -- `seq` orders the changes of one row, because it is drawn under the row's lock.
 CREATE OR REPLACE FUNCTION journal_change() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE

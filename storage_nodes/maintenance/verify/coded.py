@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from xxhash import xxh3_128
 
-from core.errors import BadFormat, ShardCorrupt, StoreError
+from objstore_core.base.errors import BadFormat, ShardCorrupt, StoreError
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import Coder, coder
 from storage_nodes.erasure.striping import BLOCK

@@ -8,10 +8,10 @@ from uuid import UUID
 
 from django.core.management.base import CommandError
 
-from core.config import config
-from core.db.pools import Lanes
-from core.io import bridge
-from objstore_django.commands import number
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers.commands import number
 from storage_nodes.cluster import drive_names
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.maintenance.verify import rows, text

@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
-from core.errors import BadFormat, StoreError
+from objstore_core.base.errors import BadFormat, StoreError
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import (
     RECORD_HEADER,

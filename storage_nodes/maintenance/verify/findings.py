@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import Literal, Protocol
 from uuid import UUID
 
-from core import clock
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.errors import (
     BadFormat,
     DriveGone,
     NodeUnreachable,

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from uuid import UUID
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.copies import Record
 from storage_nodes.maintenance.layouts import SegmentRow

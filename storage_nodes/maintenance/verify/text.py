@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
-from core import clock
-from core.wording import counted
+from objstore_core.base import clock
+from objstore_core.base.wording import counted
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.maintenance.verify.findings import Tally
 

@@ -15,9 +15,9 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 from uuid import UUID
 
-from core import clock
-from core.errors import NodeUnreachable, StoreError
-from core.io import bridge
+from objstore_core.base import clock
+from objstore_core.base.errors import NodeUnreachable, StoreError
+from objstore_core.base.io import bridge
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans

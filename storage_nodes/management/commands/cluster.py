@@ -6,9 +6,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from core.config import config
-from jobs.progress_bar import wait_with_progress
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.jobs.progress_bar import wait_with_progress
 from storage_nodes.cluster import registration, space
 from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster import status_text as cluster_text

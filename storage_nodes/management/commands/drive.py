@@ -5,8 +5,8 @@ from pathlib import Path
 
 from django.core.management.base import CommandError
 
-from jobs.progress_bar import wait_with_progress
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_core.jobs.progress_bar import wait_with_progress
 from storage_nodes.cluster import draining, drive_names, expansion
 from storage_nodes.cluster import drives as drive_service
 from storage_nodes.cluster import status as cluster

@@ -7,17 +7,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from core.errors import MalformedPolicy
 from objects.access.evaluator import allows_everything, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
 from objects.values.client import ClientInfo
-from tenants.access import grant
-from tenants.callers import scope_policy
-from tenants.policy.parser import compile_policy, parse_bucket_policy
-from tenants.policy.statements import Policy
-from tenants.policy.vocabulary import ACTIONS
+from objstore_core.base.errors import MalformedPolicy
+from objstore_core.tenants.access import grant
+from objstore_core.tenants.callers import scope_policy
+from objstore_core.tenants.policy.parser import compile_policy, parse_bucket_policy
+from objstore_core.tenants.policy.statements import Policy
+from objstore_core.tenants.policy.vocabulary import ACTIONS
 from tests.support.asgi import ACCOUNT, OTHER, bucket, caller
 
 READ = compile_policy(grant(["read"]))

@@ -5,9 +5,6 @@ from django.contrib.auth.models import User
 
 from buckets import control
 from buckets.configuration.tags import BucketTags
-from core.errors import AccessDenied, InvalidAccessKeyId, NoSuchBucket, StoreError
-from core.io import bridge
-from core.io.streams import Whole
 from objects import blocking
 from objects.access.authorization import authorize
 from objects.access.requester import Requester
@@ -16,9 +13,12 @@ from objects.models import Version
 from objects.services.versions import write
 from objects.values.client import ClientInfo
 from objects.values.draft import Draft
-from tenants import accounts, credentials
-from tenants.models import AccountUser, ApiToken, ConsoleAccount
-from tenants.principal import SYSTEM, console_credential, token_credential
+from objstore_core.base.errors import AccessDenied, InvalidAccessKeyId, NoSuchBucket, StoreError
+from objstore_core.base.io import bridge
+from objstore_core.base.io.streams import Whole
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.models import AccountUser, ApiToken, ConsoleAccount
+from objstore_core.tenants.principal import SYSTEM, console_credential, token_credential
 from tests.support.namespace import store_in_memory
 
 

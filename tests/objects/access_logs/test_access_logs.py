@@ -7,14 +7,14 @@ import shlex
 import pytest
 
 from buckets import control
-from core.errors import SlowDown
-from core.io import bridge
 from objects.access_logs import buffer
 from objects.services.access_logs import delivery
 from objects.services.access_logs.targets import SERVICE
-from tests.rest.boto import boto_client, post_form, read, refused, upload_parts
-from tests.rest.logins import logged_in
+from objstore_core.base.errors import SlowDown
+from objstore_core.base.io import bridge
 from tests.support.commands import run_json
+from tests.support.in_process.boto import boto_client, post_form, read, refused, upload_parts
+from tests.support.in_process.logins import logged_in
 from tests.support.raw_asgi import plain, presigned
 
 

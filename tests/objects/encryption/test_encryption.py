@@ -8,21 +8,21 @@ from dataclasses import replace
 
 import pytest
 
-from core.errors import InvalidArgument
-from core.io import bridge
-from core.io.streams import PIECE, Whole
-from core.io.unannounced import announced
-from core.names import random_hex
-from kms import control as kms
 from objects.ingest.intake import Budget, Intake
 from objects.models import Version
 from objects.values import encryption_headers as sse
 from objects.values.client import ClientInfo
-from replication.models import Link, Transfer
-from tests.rest.boto import boto_client, read, refused, upload_parts
-from tests.rest.replicating import link, run
-from tests.rest.tiered import Tiered, finish
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.io import bridge
+from objstore_core.base.io.streams import PIECE, Whole
+from objstore_core.base.io.unannounced import announced
+from objstore_core.base.names import random_hex
+from objstore_core.kms import control as kms
+from objstore_features.replication.models import Link, Transfer
 from tests.support.commands import run_json
+from tests.support.in_process.boto import boto_client, read, refused, upload_parts
+from tests.support.in_process.replicating import link, run
+from tests.support.in_process.tiered import Tiered, finish
 from tests.support.work import perform
 from workers.handlers.tiers.reencode import reencode
 

@@ -8,15 +8,15 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from core.errors import InvalidRequest, NoSuchKey, NoSuchVersion, SlowDown
-from core.hashing import checksums
-from core.names import new_id
-from core.ranges import ByteRange
 from objects.engine import copying as copy
 from objects.engine.amending import amend
 from objects.metadata.extents import ExtentRow, cut
 from objects.services.multipart_uploads import multipart
 from objects.values.draft import UNCONDITIONAL, Draft, Written
+from objstore_core.base.errors import InvalidRequest, NoSuchKey, NoSuchVersion, SlowDown
+from objstore_core.base.hashing import checksums
+from objstore_core.base.names import new_id
+from objstore_core.base.ranges import ByteRange
 from tests.support.namespace import Namespace, acting
 from tests.support.uploads import Listed, begin, copy_part
 

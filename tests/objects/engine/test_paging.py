@@ -10,13 +10,13 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import assume, given, settings
 
-from core.config import config
-from core.db.pools import LISTING
-from core.errors import InvalidArgument
-from core.names import new_id
 from objects.engine import paging
 from objects.engine.paging import after_prefix, bounds
 from objects.metadata.found import BucketView
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import LISTING
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import new_id
 from tests.support.namespace import Namespace, Stories
 
 # Few characters, so that prefixes and delimiters meet; the highest code points of each length.

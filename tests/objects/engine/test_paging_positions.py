@@ -1,8 +1,8 @@
 """Recorded positions of deleted versions: exact while they last, and replaced by the id's time."""
 
-from core.names import made_at, new_id
 from objects.engine import paging
 from objects.engine import writing as write
+from objstore_core.base.names import made_at, new_id
 
 
 async def versions_after(space, marker):

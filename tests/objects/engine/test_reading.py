@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 import pytest
 
-from core.errors import NotEnoughShards
-from core.names import new_id
-from core.ranges import ByteRange
 from objects.engine import reading as read
 from objects.metadata.found import Found
 from objects.segments import Located
 from objects.services.versions import durability
+from objstore_core.base.errors import NotEnoughShards
+from objstore_core.base.names import new_id
+from objstore_core.base.ranges import ByteRange
 from tests.support.namespace import MiB, Namespace, drained
 
 

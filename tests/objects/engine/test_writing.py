@@ -6,8 +6,11 @@ import hashlib
 
 import pytest
 
-from core.config import override
-from core.errors import (
+from objects.engine import writing as write
+from objects.ingest.intake import Budget
+from objects.values.draft import Draft
+from objstore_core.base.config import override
+from objstore_core.base.errors import (
     BadDigest,
     IncompleteBody,
     InvalidRequest,
@@ -15,11 +18,8 @@ from core.errors import (
     SlowDown,
     XAmzContentSHA256Mismatch,
 )
-from core.hashing import checksums
-from core.io.streams import PIECE, Whole
-from objects.engine import writing as write
-from objects.ingest.intake import Budget
-from objects.values.draft import Draft
+from objstore_core.base.hashing import checksums
+from objstore_core.base.io.streams import PIECE, Whole
 from tests.support.namespace import Claim, MiB, Namespace, Refusing, namespace
 
 

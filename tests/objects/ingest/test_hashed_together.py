@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from core.errors import BadDigest
-from core.hashing.md5 import Unusable
-from core.observability import metrics
 from objects.ingest.digests import Hashing
 from objects.ingest.hashed_together import Together
 from objects.values.draft import Draft
+from objstore_core.base.errors import BadDigest
+from objstore_core.base.hashing.md5 import Unusable
+from objstore_core.base.observability import metrics
 from tests.support.nodes import eventually
 
 LOAD = 1 << 20

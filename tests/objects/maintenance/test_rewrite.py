@@ -7,7 +7,7 @@ from uuid import UUID
 import pytest
 
 from objects.maintenance import rewrite
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 CROWDED = UUID(int=1)
 SEGMENTS = 50

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from core import failpoints
-from core.errors import UnknownOutcome
+from objstore_core.base import failpoints
+from objstore_core.base.errors import UnknownOutcome
 from tests.support.commits import holding, row
 from tests.support.namespace import Namespace
 

@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
-from core.db.pools import COMMIT, WAITING
-from core.errors import InternalError
-from core.names import new_id
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
+from objstore_core.base.db.pools import COMMIT, WAITING
+from objstore_core.base.errors import InternalError
+from objstore_core.base.names import new_id
 from tests.support.commits import IF_ABSENT, counted, row
 from tests.support.namespace import Namespace
 

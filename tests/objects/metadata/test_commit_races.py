@@ -7,9 +7,9 @@ from collections.abc import Awaitable
 
 import pytest
 
-from core.errors import SlowDown
-from core.names import new_id
 from objects.values.draft import Conditions
+from objstore_core.base.errors import SlowDown
+from objstore_core.base.names import new_id
 from tests.support.commits import IF_ABSENT, counted, holding, outcomes, row
 from tests.support.namespace import Namespace, namespace
 

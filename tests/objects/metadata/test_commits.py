@@ -5,9 +5,15 @@ from __future__ import annotations
 import psycopg
 import pytest
 
-from core.errors import AccessDenied, NoSuchBucket, PreconditionFailed, StaleRevision, StoreError
-from core.names import new_id
 from objects.metadata.found import Found
+from objstore_core.base.errors import (
+    AccessDenied,
+    NoSuchBucket,
+    PreconditionFailed,
+    StaleRevision,
+    StoreError,
+)
+from objstore_core.base.names import new_id
 from tests.support.commits import IF_ABSENT, row
 from tests.support.namespace import Namespace
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from django.db import connection
 
-from core.errors import UnknownOutcome
+from objstore_core.base.errors import UnknownOutcome
 
 if TYPE_CHECKING:
     from tests.support.namespace import Namespace

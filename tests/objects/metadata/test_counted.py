@@ -6,14 +6,14 @@ import asyncio
 
 import pytest
 
-from core import failpoints
-from core.names import new_id
-from core.observability import metrics
 from objects.engine.writing import described
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.identities import Remembered
 from objects.values.draft import Draft
+from objstore_core.base import failpoints
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
 from tests.support.namespace import Namespace
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 from psycopg.types.json import Jsonb
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 from tests.support.large_bucket import Bucket, connected
 
 COMMIT = "SELECT * FROM commit_versions(%s, '{}', '{}', '{}', '{}', '{}', false)"

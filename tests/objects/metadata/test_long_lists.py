@@ -7,9 +7,9 @@ from uuid import UUID
 
 import pytest
 
-from core.ranges import ByteRange
 from objects.metadata import long_lists
 from objects.services.versions import durability
+from objstore_core.base.ranges import ByteRange
 from storage_nodes.located import Located
 from tests.support.namespace import Namespace
 

@@ -7,10 +7,10 @@ import asyncio
 import pytest
 
 from buckets import control
-from core.errors import InvalidArgument
-from core.names import new_id
 from objects.metadata.found import Question
 from objects.values import wire
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.names import new_id
 from tests.support.namespace import Namespace
 
 

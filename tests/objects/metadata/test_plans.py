@@ -12,7 +12,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 from tests.support import session
 from tests.support.large_bucket import Bucket, connected
 

@@ -6,22 +6,22 @@ from time import monotonic
 
 import pytest
 
-from core.errors import NoSuchKey, NotEnoughDrives, RateLimited, UnknownOutcome
-from core.io import bridge
-from core.names import random_hex
-from core.observability import metrics
-from core.settings.redis_url import RedisAddress
-from core.signing.sigv4_client import Signer
 from objects.rate_limits.adaptive import MIN_RATE, AdaptiveLimit
 from objects.rate_limits.limiter import SCOPE_HEADER, RateLimiter
 from objects.rate_limits.token_buckets import SharedBuckets
-from tenants import credentials, limits
-from tenants.callers import load_caller
-from tenants.iam import sessions
-from tenants.iam.actors import Actor
-from tenants.principal import RateLimit
-from tests.rest import graphql
-from tests.rest.boto import posted_form
+from objstore_core.base.errors import NoSuchKey, NotEnoughDrives, RateLimited, UnknownOutcome
+from objstore_core.base.io import bridge
+from objstore_core.base.names import random_hex
+from objstore_core.base.observability import metrics
+from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants import credentials, limits
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam import sessions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.principal import RateLimit
+from tests.support.in_process import graphql
+from tests.support.in_process.boto import posted_form
 from tests.support.raw_asgi import in_header, plain
 from tests.support.select import select_bodies
 

@@ -5,9 +5,9 @@ import gzip
 
 import pytest
 
-from objstore_select import engine
-from objstore_select.events import Progress, Stats
-from objstore_select.request import CsvInput, CsvOutput, JsonOutput, ParquetInput, ScanRange
+from objects.select import engine
+from objects.select.events import Progress, Stats
+from objects.select.request import CsvInput, CsvOutput, JsonOutput, ParquetInput, ScanRange
 from tests.support.select import ALL, CSV, DOCUMENT, HEADED, LINES, execute, fails, rows, values
 
 CODECS = pytest.mark.parametrize(("name", "codec"), [("GZIP", gzip), ("BZIP2", bz2)])

@@ -10,14 +10,14 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from core.config import config
-from core.errors import NotEnoughShards
-from core.observability import metrics
-from objstore_select import running
-from objstore_select.events import KeepAlive, Records, Stats
-from objstore_select.pool import WorkerPool
-from objstore_select.request import CsvOutput, ParquetInput, SelectRequest
-from objstore_select.running import RunningQuery
+from objects.select import running
+from objects.select.events import KeepAlive, Records, Stats
+from objects.select.pool import WorkerPool
+from objects.select.request import CsvOutput, ParquetInput, SelectRequest
+from objects.select.running import RunningQuery
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotEnoughShards
+from objstore_core.base.observability import metrics
 from tests.support.repository import REPOSITORY
 from tests.support.select import ALL, CSV, fails
 
@@ -87,14 +87,15 @@ async def busy_process(pool, reader):
 def test_server_processes_do_not_load_the_engine():
     code = (
         "import os, sys, django; os.environ['DJANGO_SETTINGS_MODULE'] = 'objstore_site.settings';"
-        "django.setup(); import s3.application, rest.urls; print(*sys.modules)"
+        "django.setup(); import objstore_api.s3.application, objstore_api.rest.urls;"
+        " print(*sys.modules)"
     )
     loaded = subprocess.run(
         [sys.executable, "-c", code], cwd=REPOSITORY, capture_output=True, text=True, check=True
     ).stdout.split()
 
-    assert "objstore_select.running" in loaded
-    assert not {"lark", "ijson", "pyarrow", "objstore_select.engine"} & set(loaded)
+    assert "objects.select.running" in loaded
+    assert not {"lark", "ijson", "pyarrow", "objects.select.engine"} & set(loaded)
 
 
 async def test_a_worker_starts_on_first_use_is_reused_and_ends_when_idle(new_pool):

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from core.config import config
-from objstore_select.slots import Slots
+from objects.select.slots import Slots
+from objstore_core.base.config import config
 from tests.support.select import fails
 
 

@@ -8,13 +8,13 @@ import random
 
 import pytest
 
-from core.errors import StoreError
-from core.io.streams import Whole
-from core.ranges import ByteRange
 from objects.engine import writing as write
 from objects.services.multipart_uploads import multipart
 from objects.services.versions import durability
 from objects.values.draft import UNCONDITIONAL, Draft
+from objstore_core.base.errors import StoreError
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.ranges import ByteRange
 from tests.support.datapath import DataPath, datapath
 from tests.support.namespace import acting
 from tests.support.segments import until

@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from core.config import Config
-from core.db.pools import Lanes
 from objects.services.reports.readiness import Readiness
+from objstore_core.base.config import Config
+from objstore_core.base.db.pools import Lanes
 
 PATIENCE_S = 120.0
 NOWHERE = "redis://127.0.0.1:1/0"

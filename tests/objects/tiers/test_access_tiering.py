@@ -11,28 +11,28 @@ from django.db.models.functions import Now
 
 from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.models import StorageClass
-from core.config import override
-from core.errors import DatabaseUnavailable
-from core.io import bridge
-from journal.changes import ObjectChange
 from objects.models import ObjectAccess, RemoteCopy
 from objects.services.tiers import control, moves
 from objects.services.tiers.access import scan
 from objects.tiers import remote
 from objects.values import read_days
-from objstore_django import statements
-from objstore_events import records
-from objstore_inventory import columns
-from objstore_inventory import scan as inventory_scan
-from objstore_inventory.configuration import Report
+from objstore_core.base.config import override
+from objstore_core.base.errors import DatabaseUnavailable
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
+from objstore_features.events import records
+from objstore_features.inventory import columns
+from objstore_features.inventory import scan as inventory_scan
+from objstore_features.inventory.configuration import Report
+from storage_nodes.journal.changes import ObjectChange
 from tests.manual.examples import examples
-from tests.rest.boto import read, refused, upload_parts
-from tests.rest.graphql import data, of_bucket
-from tests.rest.leveled import BODY, Leveled
-from tests.rest.logins import logged_in
-from tests.rest.replicating import link, run
-from tests.rest.tiered import CONTENT, collect, finish, run_pass
 from tests.support.commands import run_json
+from tests.support.in_process.boto import read, refused, upload_parts
+from tests.support.in_process.graphql import data, of_bucket
+from tests.support.in_process.leveled import BODY, Leveled
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.replicating import link, run
+from tests.support.in_process.tiered import CONTENT, collect, finish, run_pass
 from tests.support.raw_asgi import plain
 from tests.support.work import Claim, perform
 from workers.handlers.tiers.access_scan import access_scan

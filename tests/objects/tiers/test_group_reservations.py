@@ -4,15 +4,15 @@ import pytest
 
 from buckets import default_policy
 from buckets.access_levels import INTELLIGENT_TIERING
-from core.errors import InvalidArgument, SlowDown
-from core.names import new_id, random_hex
 from objects.metadata.commits import Row
 from objects.services.tiers import control
+from objstore_core.base.errors import InvalidArgument, SlowDown
+from objstore_core.base.names import new_id, random_hex
 from storage_nodes.models import Drive, Node, Segment, Zone
-from tests.rest.boto import boto_client, upload_parts
-from tests.rest.leveled import BODY, Leveled
-from tests.rest.logins import logged_in
 from tests.support.commands import run_json
+from tests.support.in_process.boto import boto_client, upload_parts
+from tests.support.in_process.leveled import BODY, Leveled
+from tests.support.in_process.logins import logged_in
 from tests.support.work import perform
 from workers.handlers.tiers.reencode import reencode
 

@@ -7,14 +7,14 @@ import paramiko
 import pytest
 
 from buckets.models import StorageClass
-from core.errors import InvalidArgument, TierUnavailable
-from core.io import bridge
-from core.names import random_hex
 from objects.models import RemoteCopy
 from objects.services.tiers import control
 from objects.tiers import remote
 from objects.tiers.backends import sftp
-from tests.rest.tiered import CONTENT, Tiered, collect, run_pass
+from objstore_core.base.errors import InvalidArgument, TierUnavailable
+from objstore_core.base.io import bridge
+from objstore_core.base.names import random_hex
+from tests.support.in_process.tiered import CONTENT, Tiered, collect, run_pass
 from tests.support.nodes import wait_until
 from tests.support.sftp import new_host_key, sftp_server
 

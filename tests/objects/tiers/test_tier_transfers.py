@@ -7,19 +7,19 @@ import pytest
 from django.core.files.storage import FileSystemStorage, Storage
 from django.db.models.functions import Now
 
-from core.io import bridge, deadline
-from core.observability import metrics
-from jobs.catalogue import FAMILIES, REENCODE, TRANSITION
-from jobs.enqueue import enqueue
-from jobs.models import Job
 from objects import blocking
 from objects.models import Extent, RemoteCopy, Transfer
 from objects.services.tiers import moves, report
 from objects.tiers import copies, remote
 from objects.tiers.registered import open_tier
-from objstore_django import statements
-from tests.rest.tiered import CONTENT, Tiered, collect, finish, run_due, run_pass
+from objstore_core.base.io import bridge, deadline
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import FAMILIES, REENCODE, TRANSITION
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
 from tests.support.commands import run_json
+from tests.support.in_process.tiered import CONTENT, Tiered, collect, finish, run_due, run_pass
 from tests.support.work import Claim, perform
 from workers.handlers.tiers.reencode import reencode
 from workers.handlers.tiers.restore import restore

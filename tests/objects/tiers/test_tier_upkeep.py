@@ -13,21 +13,29 @@ from django.core.management.base import CommandError
 from django.db.models import F
 from django.test import Client
 
-from core import clock
-from core.config import config, override
-from core.names import random_hex
-from core.observability import metrics
-from dashboard import attention
-from jobs.models import Job
 from objects import blocking
 from objects.models import RemoteCopy, Transfer
 from objects.services.tiers import moves, relocation, report, upkeep
 from objects.tiers import copies, remote
 from objects.tiers.backends.filesystem import PrivateFileSystemStorage
-from objstore_django import statements
+from objstore_api.dashboard import attention
+from objstore_core.base import clock
+from objstore_core.base.config import config, override
+from objstore_core.base.names import random_hex
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Job
 from objstore_site.hosts import redundancy
-from tests.rest.tiered import CONTENT, Tiered, collect, finish, mark_journaled, run_due, run_pass
 from tests.support.commands import run_json
+from tests.support.in_process.tiered import (
+    CONTENT,
+    Tiered,
+    collect,
+    finish,
+    mark_journaled,
+    run_due,
+    run_pass,
+)
 from tests.support.work import perform
 from workers.handlers.tiers.scrub_remote import scrub_remote
 

@@ -7,10 +7,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from buckets.models import AccessLevel
-from core import clock
-from core.config import override
-from core.names import new_id
-from core.version import FEATURES
+from objstore_core.base import clock
+from objstore_core.base.config import override
+from objstore_core.base.names import new_id
+from objstore_core.base.version import FEATURES
 from storage_nodes.models import Drive, GroupReservation, Node, Zone
 from storage_nodes.node.keyfile import load_or_create
 

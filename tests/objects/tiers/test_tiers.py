@@ -10,17 +10,17 @@ from django.db.models import F
 from django.db.models.functions import Now
 
 from buckets.models import StorageClass
-from core.io import bridge
-from core.names import new_id
 from objects import blocking
 from objects.engine import reading as read
 from objects.models import RemoteCopy, Version
 from objects.services.tiers import moves
 from objects.tiers import copies, remote
+from objstore_core.base.io import bridge
+from objstore_core.base.names import new_id
 from storage_nodes.models import Drive, Node, Zone
-from tests.rest.boto import boto_client, refused
-from tests.rest.tiered import CONTENT, RESTORE, Tiered, collect, finish, run_pass
 from tests.support.commands import run_json
+from tests.support.in_process.boto import boto_client, refused
+from tests.support.in_process.tiered import CONTENT, RESTORE, Tiered, collect, finish, run_pass
 from tests.support.namespace import drained
 from tests.support.repository import REPOSITORY
 from tests.support.work import perform

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import NotModified, PreconditionFailed
 from objects.values.conditions import (
     http_date,
     judge_read,
@@ -15,6 +14,7 @@ from objects.values.conditions import (
     parse_http_date,
     still_applies,
 )
+from objstore_core.base.errors import NotModified, PreconditionFailed
 
 MODIFIED = datetime(2026, 5, 1, 12, 0, 0, tzinfo=UTC)
 NOW = MODIFIED + timedelta(days=10)

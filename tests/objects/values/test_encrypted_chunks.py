@@ -8,10 +8,10 @@ import random
 import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from core.errors import BadFormat, DecryptionFailed, IncompleteBody
 from objects.encryption.data_keys import DataKey, check_customer_key
 from objects.values.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor, Encryptor, stored_size
 from objects.values.envelope import Envelope
+from objstore_core.base.errors import BadFormat, DecryptionFailed, IncompleteBody
 from tests.support.repository import REPOSITORY
 
 KEY = bytes(range(32))

@@ -9,9 +9,9 @@ from django.core.management import call_command
 from django.test import Client
 from django_otp.oath import totp
 
-from core.config import override
-from core.names import random_hex
-from jobs.models import Change
+from objstore_core.base.config import override
+from objstore_core.base.names import random_hex
+from objstore_core.jobs.models import Change
 
 PASSWORD = "a long passphrase"
 SETUP = "/ui/account/two-factor/"

@@ -9,16 +9,16 @@ from django.test import Client
 from django.urls import reverse
 
 from buckets.models import Bucket
-from core.names import random_hex
-from dashboard.pages import logs
-from jobs.models import Job
 from objects.models import Version
-from tenants import audit
-from tenants.iam.built_in import BUILT_IN
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
-from tenants.models import AccessKey, AccountUser, ConsoleAccount
-from tests.rest.aws import trust
+from objstore_api.dashboard.pages import logs
+from objstore_core.base.names import random_hex
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
+from objstore_core.tenants.iam.built_in import BUILT_IN
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
+from objstore_core.tenants.models import AccessKey, AccountUser, ConsoleAccount
 from tests.support.console import opened, save
+from tests.support.in_process.aws import trust
 
 LISTS = ["", "tokens/", "users/", "accounts/", "audit/", "audit/?format=csv", "failures/"]
 ALLOW = '{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}'

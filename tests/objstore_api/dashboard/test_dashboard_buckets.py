@@ -8,11 +8,11 @@ from urllib.parse import quote
 import pytest
 from django.test import Client
 
-from core.names import new_id
-from dashboard.pages.buckets import downloads, selection
-from dashboard.urls import urlpatterns
-from objstore_django import statements
-from tests.rest.logins import logged_in
+from objstore_api.dashboard.pages.buckets import downloads, selection
+from objstore_api.dashboard.urls import urlpatterns
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
+from tests.support.in_process.logins import logged_in
 
 
 @pytest.fixture

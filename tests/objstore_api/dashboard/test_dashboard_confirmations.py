@@ -7,14 +7,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from dashboard.pages.buckets import (
+from objects.models import Version
+from objects.services.batches import overwrites
+from objstore_api.dashboard.pages.buckets import (
     copying,
     selection,
 )
-from objects.models import Version
-from objects.services.batches import overwrites
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, backdate, contents, put
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, backdate, contents, put
 from workers.runtime.runner import run_job
 
 

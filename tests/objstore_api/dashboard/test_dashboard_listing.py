@@ -7,12 +7,12 @@ import zipfile
 
 import pytest
 
-from dashboard.pages.buckets import (
+from objstore_api.dashboard.pages.buckets import (
     folders,
     listing,
 )
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, backdate, put
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, backdate, put
 
 
 @pytest.fixture

@@ -10,14 +10,14 @@ import pyarrow.parquet as pq
 import pytest
 from PIL import Image
 
-from dashboard.pages.buckets import (
+from objstore_api.dashboard.pages.buckets import (
     previews,
     tables,
     thumbnails,
 )
-from tests.rest.logins import logged_in
-from tests.rest.objects import put
 from tests.support.images import image
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import put
 
 
 @pytest.fixture

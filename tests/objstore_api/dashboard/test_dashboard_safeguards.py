@@ -6,10 +6,10 @@ from uuid import UUID
 
 import pytest
 
-from activity import capacity
-from dashboard import attention
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, backdate, put
+from objstore_api.dashboard import attention
+from objstore_features.activity import capacity
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, backdate, put
 
 
 @pytest.fixture

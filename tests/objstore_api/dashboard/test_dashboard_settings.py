@@ -5,9 +5,9 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore_events.models import EventTarget
-from tests.rest.logins import logged_in
+from objstore_features.events.models import EventTarget
 from tests.support.console import opened, save
+from tests.support.in_process.logins import logged_in
 
 
 @pytest.fixture

@@ -8,23 +8,23 @@ import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 
 from buckets.models import StorageClass
-from core.config import config, override
-from core.names import random_hex
-from core.settings.redis_url import RedisAddress
 from objects.tiers import probe, remote
-from objstore_backup import settings
-from objstore_backup.models import BackupSettings
-from objstore_cdn.models import Cdn
-from objstore_events.models import EventTarget
-from replication.models import Import, Remote
+from objstore_core.base.config import config, override
+from objstore_core.base.names import random_hex
+from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_core.tenants import credentials
+from objstore_features.backup import settings
+from objstore_features.backup.models import BackupSettings
+from objstore_features.cdn.models import Cdn
+from objstore_features.events.models import EventTarget
+from objstore_features.replication.models import Import, Remote
 from storage_nodes.node import keyfile
-from tenants import credentials
-from tests.cdn import providers
-from tests.rest.logins import logged_in
-from tests.rest.replicating import link, own_remote
-from tests.rest.tiered import Tiered
+from tests.objstore_features.cdn import providers
 from tests.support.dripping import dripping
 from tests.support.front import serving, to_site
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.replicating import link, own_remote
+from tests.support.in_process.tiered import Tiered
 from tests.support.sftp import PASSWORD, sftp_server
 from tests.support.webhook import webhook
 from workers.handlers.replicas.import_passes import import_passes

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, put
 from tests.support.console import save
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, put
 
 
 @pytest.fixture

@@ -4,12 +4,12 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from core.names import random_hex
-from tests.rest.boto import read
-from tests.rest.graphql import codes, data, send
-from tests.rest.operation_cases import UNTIL
-from tests.rest.test_access_logs import delivered, records
+from objstore_core.base.names import random_hex
+from tests.objects.access_logs.test_access_logs import delivered, records
+from tests.objstore_api.operation_cases import UNTIL
 from tests.support.commands import run_json
+from tests.support.in_process.boto import read
+from tests.support.in_process.graphql import codes, data, send
 from tests.support.raw_asgi import plain
 
 

@@ -1,18 +1,18 @@
 """What GraphQL queries return, and to whom."""
 
 import re
-from pathlib import Path
 from uuid import uuid4
 
 import pytest
 
-from core.db.pools import Lanes
-from jobs.catalogue import USAGE
-from jobs.enqueue import enqueue
-from objstore_django import statements
+from objstore_core.base.db.pools import Lanes
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import USAGE
+from objstore_core.jobs.enqueue import enqueue
 from storage_nodes.models import Drive, Node, Zone
-from tests.rest.aws import allow
-from tests.rest.graphql import codes, data, in_bucket, of_bucket, send
+from tests.support.in_process.aws import allow
+from tests.support.in_process.graphql import codes, data, in_bucket, of_bucket, send
+from tests.support.repository import REPOSITORY
 
 TAGGED = {"x-amz-tagging": "team=red"}
 
@@ -253,7 +253,7 @@ def test_jobs_and_the_cluster_are_for_operators(api, operator):
 
 
 def test_the_manuals_examples_run(api):
-    manual = (Path(__file__).parents[2] / "docs" / "graphql.md").read_text()
+    manual = (REPOSITORY / "docs" / "graphql.md").read_text()
     api.put("buckets/photos", expect=201)
     put(api, "photos", "2024/cat.jpg")
     examples = re.findall(r"```graphql\n(.*?)```", manual, re.DOTALL)

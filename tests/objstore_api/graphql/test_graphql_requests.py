@@ -15,13 +15,13 @@ from graphql import (
     is_object_type,
 )
 
-from core.config import config
-from core.observability import metrics
 from objects.services import buckets
-from objstore_graphql import calls
-from objstore_graphql.schema import SCHEMA
-from tests.rest.graphql import codes, data, in_bucket, send
-from tests.rest.logins import logged_in
+from objstore_api.graphql import calls
+from objstore_api.graphql.schema import SCHEMA
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from tests.support.in_process.graphql import codes, data, in_bucket, send
+from tests.support.in_process.logins import logged_in
 
 NAMES = {"query": "{ buckets { nodes { name } } }"}
 

@@ -1,6 +1,6 @@
 """`make fuzz`: schemathesis against a temporary store. Fails on any 5xx or undocumented body.
 
-Usage: python -m tests.rest.fuzz SCHEMATHESIS [OPTION...]
+Usage: python -m tests.objstore_api.rest.fuzz SCHEMATHESIS [OPTION...]
 """
 
 import json

@@ -11,12 +11,12 @@ from django.contrib.auth.models import User
 from django.db import connection
 from drf_spectacular.generators import SchemaGenerator
 
-from core.names import new_id
-from rest.urls import documented
-from tenants.callers import load_caller
-from tenants.iam import sessions
-from tenants.iam.actors import Actor
-from tenants.models import ApiToken, ConsoleAccount
+from objstore_api.rest.urls import documented
+from objstore_core.base.names import new_id
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam import sessions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.models import ApiToken, ConsoleAccount
 
 PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.

@@ -8,12 +8,12 @@ from io import StringIO
 import pytest
 from django.core.management import CommandError, call_command
 
-from core.config import config, override
-from core.signing.sigv4_client import Signer
+from objstore_core.base.config import config, override
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants.models import AccessKey
 from objstore_site.processes import listeners
-from tenants.models import AccessKey
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, put
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, put
 from tests.support.raw_asgi import in_header
 
 

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from buckets import control
-from jobs.models import Job
 from objects.metadata.commits import Commits
 from objects.models import Version
-from tenants.models import ApiToken
-from tests.rest.objects import allow, contents, put
+from objstore_core.jobs.models import Job
+from objstore_core.tenants.models import ApiToken
+from tests.support.in_process.objects import allow, contents, put
 from workers.handlers.versions import batch as worker
 from workers.runtime.runner import run_job
 

@@ -5,9 +5,9 @@ import io
 import pytest
 from django.core.management import call_command
 
-from core.names import random_hex
-from tenants import credentials
-from tests.rest.logins import logged_in
+from objstore_core.base.names import random_hex
+from objstore_core.tenants import credentials
+from tests.support.in_process.logins import logged_in
 
 SECRET = " a chosen secret "
 

@@ -8,9 +8,9 @@ from django.test import Client
 from drf_spectacular.drainage import GENERATOR_STATS
 from drf_spectacular.validation import validate_schema
 
-from core import clock
-from rest.urls import ROUTES
-from tenants.models import ApiToken
+from objstore_api.rest.urls import ROUTES
+from objstore_core.base import clock
+from objstore_core.tenants.models import ApiToken
 
 
 @pytest.mark.parametrize(

@@ -9,15 +9,15 @@ from django.core.management import CommandError
 
 from buckets import default_policy as service
 from buckets.models import Bucket
-from core import clock
-from core.config import config, override
-from jobs.models import Job
 from objects.models import Extent, Version
+from objstore_core.base import clock
+from objstore_core.base.config import config, override
+from objstore_core.jobs.models import Job
+from objstore_core.tenants.models import Tenant
 from objstore_site.hosts import redundancy
 from storage_nodes.cluster import default_policy as stored
 from storage_nodes.cluster import policy_record
 from storage_nodes.models import DefaultPolicy, Drive, Node, Segment, Zone
-from tenants.models import Tenant
 from tests.support.commands import run, run_json
 from tests.support.work import perform
 from workers.handlers.placement import default_policy as job

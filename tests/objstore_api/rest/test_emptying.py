@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from jobs.models import Job
 from objects.models import Upload, Version
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, contents, put
+from objstore_core.jobs.models import Job
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, contents, put
 from workers.handlers.versions import batch as worker
 from workers.runtime.runner import run_job
 

@@ -5,7 +5,7 @@ import pytest
 from buckets import control
 from objects.models import Version
 from objects.services.listings import history
-from tests.rest.objects import all_keys, allow, backdate, contents, put
+from tests.support.in_process.objects import all_keys, allow, backdate, contents, put
 from workers.runtime.runner import run_job
 
 THEN = {"changed": "old", "dir/deleted": "old", "same": "old"}

@@ -9,11 +9,11 @@ from django.contrib.auth.models import User
 from django.core.management import CommandError, call_command
 from django.test import Client
 
-from core import clock
-from core.names import new_id
-from core.signing.sigv4_client import Signer
-from jobs.models import FeedCursor, Job
-from tenants.models import AccessKey, ApiToken
+from objstore_core.base import clock
+from objstore_core.base.names import new_id
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.jobs.models import FeedCursor, Job
+from objstore_core.tenants.models import AccessKey, ApiToken
 
 TOKEN = {"name": "new", "scopes": ["admin"]}
 

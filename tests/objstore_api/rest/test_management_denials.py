@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from core.names import random_hex
-from tenants import accounts
-from tenants.iam.models import IamSession
-from tenants.models import AccountUser, Audit
-from tests.rest.aws import Aws, allow, document, trust
-from tests.rest.logins import logged_in
+from objstore_core.base.names import random_hex
+from objstore_core.tenants import accounts
+from objstore_core.tenants.iam.models import IamSession
+from objstore_core.tenants.models import AccountUser, Audit
+from tests.support.in_process.aws import Aws, allow, document, trust
+from tests.support.in_process.logins import logged_in
 
 READ_ONLY = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"
 POLICY, OTHER_POLICY = (json.loads(document(allow(f"s3:{verb}*"))) for verb in ("Get", "Put"))

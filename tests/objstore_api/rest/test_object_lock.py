@@ -8,18 +8,18 @@ from django.core.management.base import CommandError
 from django.db import DatabaseError, transaction
 
 from buckets.configuration.object_lock import DefaultRetention
-from core import clock
-from core.io import bridge
-from core.names import random_hex
 from objects.metadata.commits import Row
 from objects.metadata.found import Question
 from objects.models import Version
 from objects.values.lock_state import BYPASS, parse_date
-from replication.models import Link, Transfer
-from tests.rest.boto import boto_client, read, refused, upload_parts
-from tests.rest.logins import logged_in
-from tests.rest.replicating import DELETES, link, run
+from objstore_core.base import clock
+from objstore_core.base.io import bridge
+from objstore_core.base.names import random_hex
+from objstore_features.replication.models import Link, Transfer
 from tests.support.commands import run_json
+from tests.support.in_process.boto import boto_client, read, refused, upload_parts
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.replicating import DELETES, link, run
 from tests.support.work import perform
 from workers.handlers.versions.lifecycle import lifecycle
 

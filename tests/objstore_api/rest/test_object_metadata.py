@@ -7,9 +7,9 @@ import pytest
 
 from objects.engine.copying import PlannedCopy
 from objects.models import Version
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow, contents, put
 from tests.support.console import opened
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow, contents, put
 
 
 def edit(api, bucket, expect=200, **changes):

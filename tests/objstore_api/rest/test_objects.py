@@ -4,8 +4,8 @@ from urllib.parse import quote
 
 import pytest
 
-from jobs.models import Change
-from tenants.models import Audit
+from objstore_core.jobs.models import Change
+from objstore_core.tenants.models import Audit
 
 BLOCK = (
     "block_public_acls",

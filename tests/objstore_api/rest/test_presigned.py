@@ -5,13 +5,13 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from core import clock
-from core.config import override
-from core.signing.sigv4_client import Signer
 from objects.services.presign import public_endpoint
-from tenants.models import AccountUser, ApiToken
-from tenants.principal import token_credential
-from tests.rest.objects import allow, contents, put
+from objstore_core.base import clock
+from objstore_core.base.config import override
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants.models import AccountUser, ApiToken
+from objstore_core.tenants.principal import token_credential
+from tests.support.in_process.objects import allow, contents, put
 from tests.support.raw_asgi import in_header, plain, presigned
 
 CHUNK = 5 << 20

@@ -8,20 +8,20 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from django.core.management import call_command
 
-from core.db.pools import Lanes
-from core.errors import QuotaExceeded
-from core.io import bridge
-from core.observability import metrics
 from objects.access.authorization import look_up
 from objects.engine import writing as write
 from objects.metadata.commits import Commits, Row
 from objects.values.draft import Draft
-from objstore_django import statements
-from replication.models import Link
-from tenants import limits
-from tenants.models import Audit
-from tests.rest.boto import posted_form, read, refused, upload_parts
-from tests.rest.replicating import DELETES, link, run
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import QuotaExceeded
+from objstore_core.base.io import bridge
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import limits
+from objstore_core.tenants.models import Audit
+from objstore_features.replication.models import Link
+from tests.support.in_process.boto import posted_form, read, refused, upload_parts
+from tests.support.in_process.replicating import DELETES, link, run
 from workers.handlers.versions.usage import FOLD
 from workers.runtime import gauges
 

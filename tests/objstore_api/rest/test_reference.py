@@ -7,7 +7,7 @@ from django.test import Client
 from drf_spectacular.generators import SchemaGenerator
 from jsonschema import Draft4Validator
 
-from rest.reference.example_builder import load_examples, operations
+from objstore_api.rest.reference.example_builder import load_examples, operations
 
 JSON = "application/json"
 URL = "/api/v1/schema/?format=json"
@@ -58,7 +58,7 @@ def test_every_json_body_has_an_example_that_fits_its_schema(document):
                 if errors or not examples:
                     faults.append(f"{operation['operationId']}: {errors or 'no example'}")
 
-    assert not faults, "\n".join(["See rest/reference/examples.", *faults])
+    assert not faults, "\n".join(["See objstore_api/rest/reference/examples.", *faults])
 
 
 def test_no_example_names_an_operation_or_field_that_does_not_exist(document):

@@ -4,7 +4,7 @@ import pytest
 
 from buckets import control
 from objects.services.listings import search
-from tests.rest.objects import all_keys, allow, backdate, put
+from tests.support.in_process.objects import all_keys, allow, backdate, put
 
 
 @pytest.fixture(autouse=True, params=["index", "scan"])

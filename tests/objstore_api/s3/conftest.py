@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from core import clock
+from objstore_core.base import clock
 from tests.support.clock import FakeClock
 from tests.support.peer import Peer, echo
 

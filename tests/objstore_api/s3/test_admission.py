@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from core.config import Config
-from core.observability import metrics
-from s3.gateway import Gateway
-from s3.wire import Call, Reply
+from objstore_api.s3.gateway import Gateway
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base.config import Config
+from objstore_core.base.observability import metrics
 from tests.support.asgi import Client, FakeStore, Handled, assert_refused
 from tests.support.peer import Peer
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from core.config import config
-from core.observability import metrics
-from s3.application import Application
+from objstore_api.s3.application import Application
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
 
 
 async def test_what_was_counted_last_is_written_when_it_ends(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 from buckets import control
 from buckets.configuration.access_logging import BucketLogging
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule
-from tests.rest.boto import boto_client, refused
+from tests.support.in_process.boto import boto_client, refused
 
 TAG = {"Key": "z", "Value": ""}
 DAY = datetime(2099, 1, 1, tzinfo=UTC)

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from core.errors import NoSuchKey, NotModified
 from objects.metadata.found import Found
-from s3.wire import Call, Reply
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base.errors import NoSuchKey, NotModified
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, make_client
 

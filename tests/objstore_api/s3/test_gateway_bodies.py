@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from core.io.streams import Whole
-from core.signing import sigv4
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.signing import sigv4
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, assert_refused, make_client
 

@@ -7,8 +7,8 @@ from typing import Any
 import psycopg
 import pytest
 
-from core.errors import MethodNotAllowed, NoSuchKey, UnknownOutcome
-from s3.wire import Call, Reply, header
+from objstore_api.s3.wire import Call, Reply, header
+from objstore_core.base.errors import MethodNotAllowed, NoSuchKey, UnknownOutcome
 from tests.support.asgi import Client, Handled, Response, assert_refused, make_client
 
 pytestmark = pytest.mark.usefixtures("moment")

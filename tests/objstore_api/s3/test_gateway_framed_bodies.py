@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from core.hashing import checksums
-from core.signing import sigv4
-from core.signing.sigv4_client import Signer
+from objstore_core.base.hashing import checksums
+from objstore_core.base.signing import sigv4
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, assert_refused
 from tests.support.framing import frames

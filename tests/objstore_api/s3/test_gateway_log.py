@@ -10,8 +10,8 @@ from typing import IO
 import orjson
 import pytest
 
-from core.observability import metrics
-from core.observability.request_log import AccessLog
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.request_log import AccessLog
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, make_client
 

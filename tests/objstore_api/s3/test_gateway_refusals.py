@@ -14,13 +14,13 @@ from xml.etree import ElementTree
 import orjson
 import pytest
 
-from core.config import Config
-from core.observability import metrics
-from core.observability.request_log import AccessLog
-from core.signing.sigv4_client import Signer
-from s3.gateway import Gateway
-from s3.http import connection
-from s3.wire import Reply
+from objstore_api.s3.gateway import Gateway
+from objstore_api.s3.http import connection
+from objstore_api.s3.wire import Reply
+from objstore_core.base.config import Config
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support import asgi
 from tests.support.asgi import FakeStore, Handled
 from tests.support.peer import Peer, turns

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.rest.boto import refused
 from tests.support.commands import run_json
+from tests.support.in_process.boto import refused
 
 TAGS = [{"Key": "a", "Value": "<1>"}, {"Key": "b", "Value": ""}]
 

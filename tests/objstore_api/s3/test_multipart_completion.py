@@ -4,8 +4,8 @@ from datetime import UTC, datetime, time, timedelta
 
 import pytest
 
-from core.hashing import checksums
-from tests.rest.boto import read, refused
+from objstore_core.base.hashing import checksums
+from tests.support.in_process.boto import read, refused
 
 CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 

@@ -7,10 +7,10 @@ import botocore.session
 import pytest
 from botocore.model import OperationModel
 
-from core.errors import InvalidArgument, MethodNotAllowed, OperationNotImplemented
-from s3 import compat_page
-from s3.matching import match
-from s3.operations import TABLE
+from objstore_api.s3 import compat_page
+from objstore_api.s3.matching import match
+from objstore_api.s3.operations import TABLE
+from objstore_core.base.errors import InvalidArgument, MethodNotAllowed, OperationNotImplemented
 from tests.support.repository import REPOSITORY
 
 MODEL = botocore.session.get_session().get_service_model("s3")

@@ -12,9 +12,9 @@ from functools import reduce
 import psycopg
 import pytest
 
-from core.db.pools import Lanes
-from core.io import bridge
-from objstore_imports.isolation import PACKAGES
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.io import bridge
+from objstore_core.base.isolation import PACKAGES
 
 # Calls of our own functions, for the root's key and for a user's.
 CALLS = {("PUT", "root"): 200, ("GET", "root"): 149, ("PUT", "user"): 215, ("GET", "user"): 164}
@@ -52,9 +52,13 @@ def test_function_calls_stay_within_their_budget(api, bucket, method, caller):
     # What all of them have in common leaves out timers and the filling of caches.
     calls = reduce(operator.and_, (calls_of(api, bucket, method) for _ in range(20)))
 
-    assert calls["core.db.pools._Lane.take"] == 1, "round trips to the database"
+    assert calls["objstore_core.base.db.pools._Lane.take"] == 1, "round trips to the database"
     # How often these run depends on when the database answers, and on the clock.
-    for name in [one for one in calls if one.startswith(("core.db.", "core.failpoints"))]:
+    for name in [
+        one
+        for one in calls
+        if one.startswith(("objstore_core.base.db.", "objstore_core.base.failpoints"))
+    ]:
         del calls[name]
     budget = CALLS[method, caller]
     assert budget - 10 <= calls.total() <= budget, "\n".join(sorted(calls.elements()))

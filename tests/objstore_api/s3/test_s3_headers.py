@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from core.names import random_hex
-from tests.rest.boto import read, refused, upload_parts
+from objstore_core.base.names import random_hex
+from tests.support.in_process.boto import read, refused, upload_parts
 from tests.support.raw_asgi import in_header, plain
 
 MFA = {"MFA": "arn:aws:iam::123456789012:mfa/app 123456"}

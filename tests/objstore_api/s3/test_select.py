@@ -6,14 +6,14 @@ import json
 import pytest
 from django.test import Client
 
-from core.io import bridge
-from objstore_select.running import RunningQuery
-from rest.transfers import RAW_HEADERS
-from tests.rest.boto import refused
-from tests.rest.test_access_logs import delivered, records
-from tests.rest.test_encryption import CUSTOMER, STRANGER, customer_headers
-from tests.rest.tiered import Tiered, finish
+from objects.select.running import RunningQuery
+from objstore_api.rest.transfers import RAW_HEADERS
+from objstore_core.base.io import bridge
+from tests.objects.access_logs.test_access_logs import delivered, records
+from tests.objects.encryption.test_encryption import CUSTOMER, STRANGER, customer_headers
 from tests.support.commands import run_json
+from tests.support.in_process.boto import refused
+from tests.support.in_process.tiered import Tiered, finish
 from tests.support.select import ALL, select_bytes, select_events
 
 TREES = b"species;height\r\noak;21\r\nyew;9\r\n"

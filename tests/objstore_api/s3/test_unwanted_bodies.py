@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from core.io.streams import SMALL
+from objstore_core.base.io.streams import SMALL
 from tests.support.asgi import Client, Handled, assert_refused
 
 pytestmark = pytest.mark.usefixtures("moment")

@@ -5,11 +5,11 @@ import json
 
 import pytest
 
-from core.config import Websites
-from s3.website.endpoint import WebsiteHosts
-from tests.rest.boto import refused
-from tests.rest.logins import logged_in
+from objstore_api.s3.website.endpoint import WebsiteHosts
+from objstore_core.base.config import Websites
 from tests.support.commands import run_json
+from tests.support.in_process.boto import refused
+from tests.support.in_process.logins import logged_in
 from tests.support.raw_asgi import plain
 
 SCRIPT = b"console.log('hello');\n" * 100

@@ -11,9 +11,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.s3.accounts import create_account, create_user
+from tests.objstore_api.swift.live import answers
+from tests.support.accounts import create_account, create_user
 from tests.support.local_store import LocalStore, free_ports, wait_for
-from tests.swift.live import answers
 
 # pytest does not collect tests.py unless it is named.
 MODULES = ["tests.py"] + [
@@ -28,7 +28,7 @@ def configuration(store, port):
     third = create_user(store, first, "tester3", "read")
     store.manage(
         "shell", "-c",
-        "from tenants.models import AccountUser;"
+        "from objstore_core.tenants.models import AccountUser;"
         "AccountUser.objects.filter(name='tester3').update(policy={'Statement': []})",
     )  # fmt: skip
     lines = ["[func_test]", f"auth_uri = http://127.0.0.1:{port}/auth/v1.0"]

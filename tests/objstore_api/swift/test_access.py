@@ -5,12 +5,12 @@ from unittest.mock import patch
 
 import pytest
 
-from core import clock
-from tenants.models import AccessKey
-from tests.rest.aws import allow
-from tests.rest.boto import read
+from objstore_core.base import clock
+from objstore_core.tenants.models import AccessKey
+from tests.objstore_api.swift.steps import deny, temp_url
+from tests.support.in_process.aws import allow
+from tests.support.in_process.boto import read
 from tests.support.raw_asgi import plain
-from tests.swift.steps import deny, temp_url
 
 BLOCKS = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 

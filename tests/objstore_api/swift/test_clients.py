@@ -12,9 +12,9 @@ from swiftclient.client import Connection
 from swiftclient.utils import generate_temp_url
 
 from tests.clients.installed import program
-from tests.s3.accounts import client_for
+from tests.objstore_api.swift.live import answers
+from tests.support.accounts import client_for
 from tests.support.local_store import SMALL, free_ports, running_store, wait_for
-from tests.swift.live import answers
 
 pytestmark = pytest.mark.cluster
 

@@ -9,12 +9,12 @@ from xml.etree import ElementTree
 import pytest
 
 from buckets import control
-from core.io import bridge
-from core.names import random_hex
-from tests.rest.aws import allow
-from tests.rest.boto import read
+from objstore_core.base.io import bridge
+from objstore_core.base.names import random_hex
+from tests.objstore_api.swift.steps import listing, names, temp_url, versions
 from tests.support.commands import run_json
-from tests.swift.steps import listing, names, temp_url, versions
+from tests.support.in_process.aws import allow
+from tests.support.in_process.boto import read
 
 
 def test_a_free_bucket_name_maps_to_itself_and_each_api_reads_the_other(api, s3):

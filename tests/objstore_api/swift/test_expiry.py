@@ -6,10 +6,10 @@ import pytest
 from django.db import transaction
 
 from objects.services.lifecycle import delete_at as service
-from objstore_django import statements
-from tests.rest.boto import read
+from objstore_core.django_helpers import statements
+from tests.objstore_api.swift.steps import make_due, names, versions
+from tests.support.in_process.boto import read
 from tests.support.work import perform
-from tests.swift.steps import make_due, names, versions
 from workers.handlers.versions.delete_at import delete_at
 
 SOON = {"x-delete-after": "1000"}

@@ -6,14 +6,14 @@ from datetime import timedelta
 
 import pytest
 
-from core import clock
-from replication.models import Link, Transfer
-from tests.rest import replicating
-from tests.rest.aws import allow
-from tests.rest.boto import read, refused
-from tests.rest.tiered import Tiered, finish
+from objstore_core.base import clock
+from objstore_features.replication.models import Link, Transfer
+from tests.objstore_api.swift.steps import CONTENT, deny, put_manifest, put_segments, versions
 from tests.support.front import serving, to_site
-from tests.swift.steps import CONTENT, deny, put_manifest, put_segments, versions
+from tests.support.in_process import replicating
+from tests.support.in_process.aws import allow
+from tests.support.in_process.boto import read, refused
+from tests.support.in_process.tiered import Tiered, finish
 
 KINDS = pytest.mark.parametrize("kind", ["static", "dynamic"])
 

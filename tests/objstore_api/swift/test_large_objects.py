@@ -6,12 +6,20 @@ import json
 import pytest
 
 from objects.values.swift_headers import StaticSummary
-from replication.models import Link
-from tests.rest import replicating
-from tests.rest.aws import allow
-from tests.rest.boto import read, upload_parts
+from objstore_features.replication.models import Link
+from tests.objstore_api.swift.steps import (
+    CONTENT,
+    deny,
+    names,
+    put_manifest,
+    put_segments,
+    temp_url,
+    versions,
+)
+from tests.support.in_process import replicating
+from tests.support.in_process.aws import allow
+from tests.support.in_process.boto import read, upload_parts
 from tests.support.repository import REPOSITORY
-from tests.swift.steps import CONTENT, deny, names, put_manifest, put_segments, temp_url, versions
 
 SEGMENTS = "My_segments"
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.local.home import Home
 from objstore_site.local.plan import Plan
 from objstore_site.running import Servers
@@ -33,5 +33,5 @@ def test_no_other_role_imports_it():
     ).stdout.split()
     assert "objects.services.versions.read" in loaded
     assert not [
-        n for n in loaded if n.startswith(("objstore_swift", "objects.services.containers"))
+        n for n in loaded if n.startswith(("objstore_api.swift", "objects.services.containers"))
     ]

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from core import config_page
-from core.config import NEVER, Config, config, override, settings
-from core.errors import ConfigurationError
+from objstore_core.base import config_page
+from objstore_core.base.config import NEVER, Config, config, override, settings
+from objstore_core.base.errors import ConfigurationError
 from tests.support.repository import REPOSITORY
 
 
@@ -115,5 +115,5 @@ def test_the_page_says_what_the_code_does() -> None:
     page = REPOSITORY / "docs" / "configuration.md"
 
     assert page.read_text() == config_page.page(), (
-        "run python -m core.config_page > docs/configuration.md"
+        "run python -m objstore_core.base.config_page > docs/configuration.md"
     )

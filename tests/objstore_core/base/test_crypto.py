@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from core import crypto
-from core.config import override
-from core.errors import BadFormat, ConfigurationError
+from objstore_core.base import crypto
+from objstore_core.base.config import override
+from objstore_core.base.errors import BadFormat, ConfigurationError
 
 
 @pytest.fixture(autouse=True)

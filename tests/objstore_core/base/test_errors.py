@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from core import errors
-from core.errors import StoreError
+from objstore_core.base import errors
+from objstore_core.base.errors import StoreError
 
 TABLE = sorted(StoreError.table.values(), key=lambda error: error.code)
 

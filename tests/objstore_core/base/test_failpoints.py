@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from core import failpoints
-from core.config import Config, override
-from core.errors import FailpointRaised
-from core.failpoints import Failpoint
+from objstore_core.base import failpoints
+from objstore_core.base.config import Config, override
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.base.failpoints import Failpoint
 from tests.support.repository import REPOSITORY
 
 _numbers = count()
@@ -146,7 +146,7 @@ def test_several_armings_are_read_from_lines_and_semicolons() -> None:
 
 def test_a_killed_process_leaves_its_firing_behind(tmp_path: Path) -> None:
     program = (
-        "from core import failpoints\n"
+        "from objstore_core.base import failpoints\n"
         "failpoints.declare('test.kill', point='C1', doc='a test').hit()\n"
         "print('survived')\n"
     )

@@ -7,8 +7,8 @@ import os
 import pytest
 from minio import crypto
 
-from core import minio_payload
-from core.errors import InvalidArgument
+from objstore_core.base import minio_payload
+from objstore_core.base.errors import InvalidArgument
 
 SECRET = "pässword 1"
 FRAGMENT = 16 << 10

@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from core import names
-from core.errors import InvalidBucketName, InvalidURI, KeyTooLongError
+from objstore_core.base import names
+from objstore_core.base.errors import InvalidBucketName, InvalidURI, KeyTooLongError
 
 
 @pytest.mark.parametrize(

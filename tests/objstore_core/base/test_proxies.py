@@ -3,9 +3,9 @@
 import pytest
 from django.test import RequestFactory
 
-from core.config import Config, override
-from core.errors import ConfigurationError
-from core.proxies import behind_proxies
+from objstore_core.base.config import Config, override
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.proxies import behind_proxies
 from objstore_site.console import peers
 
 TRUSTED = ("10.0.0.0/24", "fd00::1")

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import InvalidRange
-from core.ranges import ByteRange, content_range, parse_range
+from objstore_core.base.errors import InvalidRange
+from objstore_core.base.ranges import ByteRange, content_range, parse_range
 
 sizes = st.integers(1, 10_000)
 

@@ -3,9 +3,9 @@
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-from core.config import Config, Tls
-from core.errors import ConfigurationError
-from core.tls import server_context
+from objstore_core.base.config import Config, Tls
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.tls import server_context
 from tests.support.certificates import write_certificate
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from core.wording import counted
+from objstore_core.base.wording import counted
 
 
 @pytest.mark.parametrize(

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from django.test import Client
 
-from core.names import new_id
-from jobs import control
-from jobs.models import JobFamily
+from objstore_core.base.names import new_id
+from objstore_core.jobs import control
+from objstore_core.jobs.models import JobFamily
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.models import AccessKey
 from storage_nodes.models import Drive, Node, Zone
-from tenants import accounts, credentials
-from tenants.models import AccessKey
 from tests.support.console import opened, save
 
 pytestmark = pytest.mark.django_db

@@ -12,8 +12,8 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from core.names import new_id
-from objstore_django.admin_lists import LongList
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers.admin_lists import LongList
 from storage_nodes.models import Segment
 
 pytestmark = pytest.mark.django_db

@@ -9,10 +9,10 @@ from django.contrib.auth.models import Permission, User
 from django.test import Client
 
 from buckets import control
-from jobs.catalogue import USAGE
-from jobs.models import Job, JobFamily
-from tenants import accounts
-from tenants.models import Audit, Tenant
+from objstore_core.jobs.catalogue import USAGE
+from objstore_core.jobs.models import Job, JobFamily
+from objstore_core.tenants import accounts
+from objstore_core.tenants.models import Audit, Tenant
 from tests.support.console import save
 from tests.support.work import job, owe
 

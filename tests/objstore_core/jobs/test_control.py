@@ -6,10 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from core import clock
-from jobs import control
-from jobs.lease import Lease
-from jobs.models import Job, JobDone, JobFamily
+from objstore_core.base import clock
+from objstore_core.jobs import control
+from objstore_core.jobs.lease import Lease
+from objstore_core.jobs.models import Job, JobDone, JobFamily
 from tests.support.work import family, job, owe
 
 pytestmark = pytest.mark.django_db

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from django.core.management import CommandError
 
-from core.names import new_id
-from jobs.catalogue import USAGE
-from jobs.models import Job
-from tenants.models import Audit
+from objstore_core.base.names import new_id
+from objstore_core.jobs.catalogue import USAGE
+from objstore_core.jobs.models import Job
+from objstore_core.tenants.models import Audit
 from tests.support.commands import run, run_json
 from tests.support.work import job, owe
 from workers.runtime.runner import run_job

@@ -11,7 +11,7 @@ from objstore_site.local.postgres import EmbeddedPostgres
 from objstore_site.local.waiting import wait_until
 from tests.support.repository import REPOSITORY
 
-SQL = REPOSITORY / "jobs" / "sql"
+SQL = REPOSITORY / "objstore_core" / "jobs" / "sql"
 
 
 def origin(server: EmbeddedPostgres) -> str:

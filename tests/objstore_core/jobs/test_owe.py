@@ -7,11 +7,11 @@ from datetime import timedelta
 import pytest
 from django.db import transaction
 
-from core import clock
-from jobs.control import pause
-from jobs.enqueue import enqueue
-from jobs.lease import Lease
-from jobs.models import Job
+from objstore_core.base import clock
+from objstore_core.jobs.control import pause
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.lease import Lease
+from objstore_core.jobs.models import Job
 from tests.support.work import age, family, job, owe
 
 pytestmark = pytest.mark.django_db

@@ -12,20 +12,20 @@ from django.contrib.auth.models import User
 from django.core.management.base import CommandError
 from django.test import Client
 
-from core.config import config, override
-from core.errors import OperationAborted
-from core.names import random_hex
-from jobs.models import Job
-from jobs.step import NotYet
-from kms import keyring
-from kms.models import KmsKey
 from objects.models import Version
+from objstore_core.base.config import config, override
+from objstore_core.base.errors import OperationAborted
+from objstore_core.base.names import random_hex
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
+from objstore_core.kms import keyring
+from objstore_core.kms.models import KmsKey
 from objstore_site.hosts import doctor
 from tests.clients.installed import program
-from tests.rest.boto import read, refused
-from tests.rest.logins import logged_in
 from tests.support.commands import run_json
 from tests.support.dripping import dripping
+from tests.support.in_process.boto import read, refused
+from tests.support.in_process.logins import logged_in
 from tests.support.local_store import free_ports, wait_for
 from tests.support.work import Claim, perform
 from workers.handlers.versions.rewrap import rewrap
@@ -176,7 +176,7 @@ def test_a_vault_that_drips_its_answer_is_cut_off(site, s3, bucket, tmp_path, mo
 
 def test_a_token_that_hangs_fails_in_time(site, monkeypatch):
     release = threading.Event()
-    monkeypatch.setattr("kms.providers.pkcs11.create", lambda name: release.wait())
+    monkeypatch.setattr("objstore_core.kms.providers.pkcs11.create", lambda name: release.wait())
     with override(kms={"timeout_s": 0.02}), pytest.raises(CommandError, match="did not answer"):
         new_key("pkcs11")
     release.set()

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import MalformedPolicyDocument
-from core.names import new_id
-from tenants import access
-from tenants.access import grant
-from tenants.policy.parser import compile_policy
-from tenants.principal import Caller
+from objstore_core.base.errors import MalformedPolicyDocument
+from objstore_core.base.names import new_id
+from objstore_core.tenants import access
+from objstore_core.tenants.access import grant
+from objstore_core.tenants.policy.parser import compile_policy
+from objstore_core.tenants.principal import Caller
 
 TENANT, OTHER = new_id(), new_id()
 OBJECT = "arn:aws:s3:::photos/2024/cat.jpg"

@@ -7,12 +7,12 @@ from datetime import timedelta
 import pytest
 from django.db import IntegrityError, transaction
 
-from core import clock
-from core.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
-from jobs.models import Change
-from tenants import accounts, credentials
-from tenants.keyring import keyring
-from tenants.models import AccessKey, AccountUser, Audit, Tenant
+from objstore_core.base import clock
+from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.jobs.models import Change
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccessKey, AccountUser, Audit, Tenant
 
 pytestmark = pytest.mark.django_db
 

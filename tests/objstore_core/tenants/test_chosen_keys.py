@@ -3,9 +3,9 @@
 import pytest
 from django.core.management import call_command
 
-from core.errors import EntityAlreadyExists, ValidationError
-from tenants import accounts, credentials
-from tenants.callers import load_caller
+from objstore_core.base.errors import EntityAlreadyExists, ValidationError
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.callers import load_caller
 
 pytestmark = pytest.mark.django_db
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.core.management import CommandError
 
-from tenants.models import AccessKey, Tenant
+from objstore_core.tenants.models import AccessKey, Tenant
 from tests.support.commands import run, run_json
 
 pytestmark = pytest.mark.django_db

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from core.config import override
-from core.errors import BadFormat, ConfigurationError
-from tenants import accounts
-from tenants.keyring import keyring
-from tenants.models import AccessKey
+from objstore_core.base.config import override
+from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.tenants import accounts
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccessKey
 
 pytestmark = pytest.mark.django_db
 

@@ -6,13 +6,13 @@ from uuid import uuid4
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 
-from activity import capacity, recorder, traffic
-from activity.models import CapacitySample, FailedRequest, TrafficSample
-from activity.recorder import WHOLE_STORE, Failure, Recorder
 from buckets import control
-from core import clock
-from objstore_django import statements
-from tenants import accounts
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts
+from objstore_features.activity import capacity, recorder, traffic
+from objstore_features.activity.models import CapacitySample, FailedRequest, TrafficSample
+from objstore_features.activity.recorder import WHOLE_STORE, Failure, Recorder
 
 
 def flush(process):

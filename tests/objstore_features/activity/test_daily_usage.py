@@ -6,16 +6,16 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from django.http import StreamingHttpResponse
 
-from activity.models import DailyTraffic
-from activity.recorder import Recorder
-from core import clock
-from core.config import config
-from core.request_context import RequestContext
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.request_context import RequestContext
+from objstore_core.django_helpers import statements
+from objstore_features.activity.models import DailyTraffic
+from objstore_features.activity.recorder import Recorder
 from objstore_site.console.application import Console
 from objstore_site.management.commands import flush_journal
-from tests.rest.logins import logged_in
 from tests.support.commands import run_json
+from tests.support.in_process.logins import logged_in
 from tests.support.work import perform
 from workers.handlers.housekeeping.daily_traffic import daily_traffic
 

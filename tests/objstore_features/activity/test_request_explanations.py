@@ -6,12 +6,12 @@ import re
 
 import pytest
 
-from activity import live, watches
-from activity.models import FailedRequest, RequestWatch
-from core.signing.sigv4_client import Signer
-from tests.rest.logins import logged_in
-from tests.rest.objects import allow
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_features.activity import live, watches
+from objstore_features.activity.models import FailedRequest, RequestWatch
 from tests.support.console import opened
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.objects import allow
 from tests.support.raw_asgi import in_header, plain
 
 DENY = allow("PutObject", Effect="Deny", Sid="Frozen")

@@ -11,18 +11,26 @@ import psycopg
 import pytest
 from django.db import connection
 
-from core.config import config, override
-from core.errors import BackupDamaged, BackupError, BackupUnavailable
-from core.observability import metrics
-from objstore_backup import archiver, base_backup, catalog, control, restore_test, schedule, status
-from objstore_backup.destinations.opening import find_backups, open_destination
-from objstore_backup.models import Backup, BackupState
-from objstore_backup.postgres import recovery
-from objstore_django import statements
-from objstore_site.backups import findings
+from objstore_core.base.config import config, override
+from objstore_core.base.errors import BackupDamaged, BackupError, BackupUnavailable
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.tenants.keyring import keyring
+from objstore_features.backup import (
+    archiver,
+    base_backup,
+    catalog,
+    control,
+    restore_test,
+    schedule,
+    status,
+)
+from objstore_features.backup.destinations.opening import find_backups, open_destination
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.postgres import recovery
 from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.recovery import findings
 from storage_nodes.node import keyfile
-from tenants.keyring import keyring
 from tests.support import session
 
 pytestmark = pytest.mark.timeout(600)

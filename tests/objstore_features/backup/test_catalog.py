@@ -5,11 +5,11 @@ import shutil
 
 import pytest
 
-from core.config import override
-from core.crypto import key_file
-from core.errors import BackupDamaged, BackupError
-from objstore_backup import catalog, envelope, names, timelines
-from objstore_backup.names import WalRange
+from objstore_core.base.config import override
+from objstore_core.base.crypto import key_file
+from objstore_core.base.errors import BackupDamaged, BackupError
+from objstore_features.backup import catalog, envelope, names, timelines
+from objstore_features.backup.names import WalRange
 from tests.support.backups import CHAIN, Memory, at
 from tests.support.repository import REPOSITORY
 

@@ -4,10 +4,10 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import BackupError, DriveFull
-from objstore_backup.destinations import drives
+from objstore_core.base.errors import BackupError, DriveFull
+from objstore_core.tenants.keyring import keyring
+from objstore_features.backup.destinations import drives
 from storage_nodes.models import Drive, Node, Zone
-from tenants.keyring import keyring
 
 pytestmark = pytest.mark.django_db
 NAME = "base-1.bak"

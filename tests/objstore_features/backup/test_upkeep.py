@@ -8,13 +8,13 @@ from uuid import uuid4
 import pytest
 from django.core.files.storage import FileSystemStorage
 
-from core import clock
-from core.config import config, override
-from core.crypto import key_file
-from core.observability import metrics
-from objstore_backup import maintenance, names, status
-from objstore_backup.destinations.storage import StorageDestination
-from objstore_backup.models import BackupState
+from objstore_core.base import clock
+from objstore_core.base.config import config, override
+from objstore_core.base.crypto import key_file
+from objstore_core.base.observability import metrics
+from objstore_features.backup import maintenance, names, status
+from objstore_features.backup.destinations.storage import StorageDestination
+from objstore_features.backup.models import BackupState
 from tests.support.backups import Memory, at
 from workers.helpers.backups import run_round
 from workers.runtime import stopping

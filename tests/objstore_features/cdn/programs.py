@@ -5,15 +5,15 @@ import os
 import socket
 import subprocess
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
-from tests.cdn.support import SECRET
+from tests.objstore_features.cdn.support import SECRET
 from tests.support import balancers
 from tests.support.local_store import free_ports, wait_for
+from tests.support.repository import REPOSITORY
 
-DEPLOY = Path(__file__).parents[2] / "deploy" / "cdn"
+DEPLOY = REPOSITORY / "deploy" / "cdn"
 NJS = "/usr/lib/nginx/modules/ngx_http_js_module.so"
 _STOCK_NGINX = """
 proxy_cache_path {directory}/objects keys_zone=stock:1m;

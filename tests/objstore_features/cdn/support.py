@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from django.db.models.functions import Now
 
-from jobs.step import NotYet
-from objstore_cdn import registry
-from objstore_cdn.models import Cdn, Purge
+from objstore_core.jobs.step import NotYet
+from objstore_features.cdn import registry
+from objstore_features.cdn.models import Cdn, Purge
 from tests.support.journals import settle
 from workers.handlers.caches.cdn import cdn
 from workers.handlers.caches.cdn_purge import cdn_purge

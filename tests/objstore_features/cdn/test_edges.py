@@ -11,13 +11,21 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
-from core import clock, config
-from objstore_cdn import tags
-from objstore_cdn.credentials import sign
-from objstore_cdn.models import Cdn, Purge
-from tests.cdn import programs
-from tests.cdn.support import DOMAIN, SECRET, fetch, publish, run_purges, set_policy, statement
+from objstore_core.base import clock, config
+from objstore_features.cdn import tags
+from objstore_features.cdn.credentials import sign
+from objstore_features.cdn.models import Cdn, Purge
 from tests.manual.examples import examples
+from tests.objstore_features.cdn import programs
+from tests.objstore_features.cdn.support import (
+    DOMAIN,
+    SECRET,
+    fetch,
+    publish,
+    run_purges,
+    set_policy,
+    statement,
+)
 from tests.support.commands import run
 from tests.support.local_store import wait_for
 from tests.support.work import perform

@@ -5,13 +5,13 @@ from urllib.parse import urlsplit
 import pytest
 from django.db import connection
 
-from core import clock, config
-from core.observability import metrics
-from jobs.models import Job
-from objstore_cdn import purges
-from objstore_cdn.credentials import sign
-from objstore_cdn.models import Attachment, Cdn, Purge
-from tests.cdn.support import DOMAIN, SECRET, publish, queue_purges, run_purges
+from objstore_core.base import clock, config
+from objstore_core.base.observability import metrics
+from objstore_core.jobs.models import Job
+from objstore_features.cdn import purges
+from objstore_features.cdn.credentials import sign
+from objstore_features.cdn.models import Attachment, Cdn, Purge
+from tests.objstore_features.cdn.support import DOMAIN, SECRET, publish, queue_purges, run_purges
 from tests.support.commands import run, run_json
 from tests.support.front import serving
 from tests.support.local_store import wait_for

@@ -4,11 +4,11 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
-from core import config
-from jobs.step import NotYet
-from objstore_cdn.models import Purge
-from tests.cdn import providers
-from tests.cdn.support import (
+from objstore_core.base import config
+from objstore_core.jobs.step import NotYet
+from objstore_features.cdn.models import Purge
+from tests.objstore_features.cdn import providers
+from tests.objstore_features.cdn.support import (
     DOMAIN,
     SECRET,
     publish,

@@ -7,10 +7,10 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from core import clock
-from objstore_cdn.cacheability import NOT_SHARED
-from tests.cdn import programs
-from tests.cdn.support import fetch, publish, set_policy, statement
+from objstore_core.base import clock
+from objstore_features.cdn.cacheability import NOT_SHARED
+from tests.objstore_features.cdn import programs
+from tests.objstore_features.cdn.support import fetch, publish, set_policy, statement
 from tests.support.raw_asgi import plain
 
 LIFETIMES = [None, "max-age=600", "public, s-maxage=600"]

@@ -7,12 +7,12 @@ import pytest
 from django.db.models.functions import Now
 from kombu import Connection, Queue
 
-from core import config
-from jobs.step import NotYet
-from journal import feed
-from objstore_events import delivery, dispatch, senders
-from objstore_events.models import Delivery, EventTarget
-from tenants.models import Audit
+from objstore_core.base import config
+from objstore_core.jobs.step import NotYet
+from objstore_core.tenants.models import Audit
+from objstore_features.events import delivery, dispatch, senders
+from objstore_features.events.models import Delivery, EventTarget
+from storage_nodes.journal import feed
 from tests.support.commands import run_json
 from tests.support.dripping import HTTP_BODY, HTTP_HEAD, dripping
 from tests.support.journals import settle

@@ -6,14 +6,14 @@ from uuid import uuid4
 
 import pytest
 
-from core.config import config
-from core.errors import ServiceUnavailable, SlowDown
-from core.observability import metrics
-from journal.format import Place
-from objstore_events import reads
-from objstore_events.listening.hub import Hub, Mailbox
-from objstore_events.models import Delivery, EventTarget
-from tests.rest.test_events import run
+from objstore_core.base.config import config
+from objstore_core.base.errors import ServiceUnavailable, SlowDown
+from objstore_core.base.observability import metrics
+from objstore_features.events import reads
+from objstore_features.events.listening.hub import Hub, Mailbox
+from objstore_features.events.models import Delivery, EventTarget
+from storage_nodes.journal.format import Place
+from tests.objstore_features.events.test_events import run
 from tests.support.local_store import wait_for
 from tests.support.webhook import webhook
 

@@ -6,18 +6,18 @@ from datetime import UTC, datetime
 import pytest
 
 from buckets import control
-from core.errors import AccessDenied, AccountProblem
-from core.io import bridge
-from replication.errors import reason_of
-from replication.importing import run as importing
-from replication.importing import settings
-from replication.importing.versions import Copy, RemoteVersion
-from replication.models import Remote
-from replication.principal import Principal
-from tenants.iam import delegating
-from tenants.models import Tenant
-from tests.rest.aws import document
-from tests.rest.replicating import versions
+from objstore_core.base.errors import AccessDenied, AccountProblem
+from objstore_core.base.io import bridge
+from objstore_core.tenants.iam import delegating
+from objstore_core.tenants.models import Tenant
+from objstore_features.importing import run as importing
+from objstore_features.importing import settings
+from objstore_features.importing.versions import Copy, RemoteVersion
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import reason_of
+from objstore_features.replication.models import Remote
+from tests.support.in_process.aws import document
+from tests.support.in_process.replicating import versions
 
 
 class Source:

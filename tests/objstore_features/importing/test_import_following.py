@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 import pytest
 
 from buckets.models import Bucket
-from core.names import random_hex
-from jobs.step import NotYet
-from replication.importing import run as importing
-from replication.report_text import report_text
-from tests.rest.boto import read
-from tests.rest.replicating import minio_behind_front, versions
-from tests.rest.test_import_identities import EMPTY, archive
+from objstore_core.base.names import random_hex
+from objstore_core.jobs.step import NotYet
+from objstore_features.importing import run as importing
+from objstore_features.replication.sending.report_text import report_text
+from tests.objstore_features.importing.test_import_identities import EMPTY, archive
+from tests.support.in_process.boto import read
+from tests.support.in_process.replicating import minio_behind_front, versions
 from workers.handlers.replicas.import_passes import import_passes
 
 pytestmark = pytest.mark.cluster

@@ -8,15 +8,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from core.errors import InvalidArgument, InvalidRequest
-from core.names import random_hex
-from objstore_namespace import importing, membership
-from replication.importing import iam_export, identity_sources
-from replication.models import Import, ImportedIdentity, Remote
-from tenants import credentials
-from tenants.iam.actors import Actor
-from tenants.minio import groups, policies, users
-from tenants.models import AccessKey, AccountUser, Audit
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.names import random_hex
+from objstore_core.tenants import credentials
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.minio import groups, policies, users
+from objstore_core.tenants.models import AccessKey, AccountUser, Audit
+from objstore_features.importing import iam_export, identity_sources
+from objstore_features.namespace import importing, membership
+from objstore_features.replication.models import Import, ImportedIdentity, Remote
 
 SECRET = "a-secret-of-minio"
 FILES = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings")

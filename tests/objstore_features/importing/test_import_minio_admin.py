@@ -10,16 +10,16 @@ from django.core.management import call_command
 from buckets import control
 from buckets.configuration.notifications import Notifications
 from buckets.models import Bucket
-from core.errors import InvalidRequest
-from objstore_events.models import EventTarget
-from objstore_namespace import importing
-from replication.importing import unlisted
-from replication.importing.run import describe
-from replication.models import Import
-from replication.report_text import differs
-from tenants.models import AccessKey
-from tests.rest.replicating import add_remote
-from tests.s3.accounts import client_for
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.tenants.models import AccessKey
+from objstore_features.events.models import EventTarget
+from objstore_features.importing import unlisted
+from objstore_features.importing.run import describe
+from objstore_features.namespace import importing
+from objstore_features.replication.models import Import
+from objstore_features.replication.sending.report_text import differs
+from tests.support.accounts import client_for
+from tests.support.in_process.replicating import add_remote
 from tests.support.mc import Mc
 from tests.support.minio import ROOT, Minio
 from tests.support.webhook import webhook

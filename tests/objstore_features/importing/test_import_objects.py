@@ -9,16 +9,17 @@ from datetime import timedelta
 import pytest
 
 from buckets import control
-from core import clock
-from core.names import random_hex
-from jobs.step import NotYet
 from objects.models import Upload
-from replication import remote_client
-from replication.importing import copying
-from replication.importing import run as importing
-from replication.models import ImportItem
-from tests.rest.boto import read
-from tests.rest.replicating import (
+from objstore_core.base import clock
+from objstore_core.base.names import random_hex
+from objstore_core.jobs.step import NotYet
+from objstore_features.importing import copying
+from objstore_features.importing import run as importing
+from objstore_features.replication.models import ImportItem
+from objstore_features.replication.peers import remote_client
+from tests.support.front import dripping, endless, error
+from tests.support.in_process.boto import read
+from tests.support.in_process.replicating import (
     DELETES,
     link,
     minio_behind_front,
@@ -27,7 +28,6 @@ from tests.rest.replicating import (
     shrink_pieces,
     versions,
 )
-from tests.support.front import dripping, endless, error
 from tests.support.regions import create_versioned
 from workers.handlers.replicas.imports import imports
 

@@ -6,7 +6,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from buckets import control
-from replication.importing import settings
+from objstore_features.importing import settings
 
 
 @pytest.mark.parametrize(

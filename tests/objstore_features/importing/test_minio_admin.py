@@ -1,6 +1,6 @@
 """The webhook targets in MinIO's configuration."""
 
-from replication.importing.minio_admin import parse_webhooks
+from objstore_features.importing.minio_admin import parse_webhooks
 
 CONFIG = """\
 notify_webhook endpoint=http://a.test/ auth_token= queue_limit=0

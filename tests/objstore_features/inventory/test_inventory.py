@@ -12,16 +12,16 @@ from urllib.parse import unquote
 import pyarrow.parquet
 import pytest
 
-from jobs.models import Job
-from jobs.step import NotYet
-from objstore_inventory import run, scan, schedule
-from objstore_inventory.configuration import OPTIONAL_FIELDS
-from objstore_inventory.models import InventoryReport
-from tests.rest.aws import allow
-from tests.rest.boto import boto_client, read, refused, upload_parts
-from tests.rest.logins import logged_in
-from tests.rest.operation_cases import UNTIL
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
+from objstore_features.inventory import run, scan, schedule
+from objstore_features.inventory.configuration import OPTIONAL_FIELDS
+from objstore_features.inventory.models import InventoryReport
+from tests.objstore_api.operation_cases import UNTIL
 from tests.support.commands import run_json
+from tests.support.in_process.aws import allow
+from tests.support.in_process.boto import boto_client, read, refused, upload_parts
+from tests.support.in_process.logins import logged_in
 from tests.support.work import Claim, perform
 from workers.handlers.versions.inventory import inventory
 

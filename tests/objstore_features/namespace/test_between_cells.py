@@ -6,11 +6,11 @@ import json
 import msgspec
 import pytest
 
-from core.errors import InvalidArgument, OperationAborted
-from objstore_namespace.directory import cells
-from objstore_namespace.membership import Membership
-from objstore_namespace.transport import calls, trust
-from objstore_namespace.transport.forwarding import Envelope
+from objstore_core.base.errors import InvalidArgument, OperationAborted
+from objstore_features.namespace.directory import cells
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.transport import calls, trust
+from objstore_features.namespace.transport.forwarding import Envelope
 from objstore_site.cell import operations  # noqa: F401 - it registers all operations
 from tests.support.repository import REPOSITORY
 

@@ -1,8 +1,8 @@
 import pytest
 
-from core.errors import CellUnavailable
-from objstore_namespace.directory import placement
-from objstore_namespace.membership import CellView, Membership
+from objstore_core.base.errors import CellUnavailable
+from objstore_features.namespace.directory import placement
+from objstore_features.namespace.membership import CellView, Membership
 
 FILLS = {"a1": 0.5, "a2": 0.3, "b1": 0.9, "b2": 0.7, "closed": 0.0}
 

@@ -7,14 +7,14 @@ import random
 import pytest
 from crc32c import crc32c
 
-from core.names import new_id
-from jobs.models import FeedCursor
-from replication import backlog
-from replication.errors import Refused
-from replication.manifest import DIGEST_HEADER
-from replication.models import Link, Remote, Transfer
-from replication.targets.local import LocalTarget
-from tests.rest.replicating import DELETES, link, run, versions
+from objstore_core.base.names import new_id
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.formats.manifest import DIGEST_HEADER
+from objstore_features.replication.models import Link, Remote, Transfer
+from objstore_features.replication.targets.local import LocalTarget
+from objstore_features.replication.transfers import backlog
+from tests.support.in_process.replicating import DELETES, link, run, versions
 
 
 @pytest.fixture

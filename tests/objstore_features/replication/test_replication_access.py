@@ -11,16 +11,18 @@ import pytest
 from crc32c import crc32c
 
 from buckets.models import BucketDocument
-from core import clock
-from core.names import new_id
-from replication import destination_access
-from replication.manifest import DIGEST_HEADER
-from replication.models import Link, Transfer
-from tenants.models import AccessKey, AccountUser, Tenant
-from tests.rest.aws import Aws, allow, document, trust
-from tests.rest.boto import boto_client, refused
-from tests.rest.logins import logged_in
-from tests.rest.replicating import (
+from objstore_core.base import clock
+from objstore_core.base.names import new_id
+from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
+from objstore_features.replication.access import destination_access
+from objstore_features.replication.formats.manifest import DIGEST_HEADER
+from objstore_features.replication.models import Link, Transfer
+from tests.support.commands import run_json
+from tests.support.front import serving, to_site
+from tests.support.in_process.aws import Aws, allow, document, trust
+from tests.support.in_process.boto import boto_client, refused
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.replicating import (
     DELETES,
     link,
     own_remote,
@@ -29,8 +31,6 @@ from tests.rest.replicating import (
     shrink_pieces,
     versions,
 )
-from tests.support.commands import run_json
-from tests.support.front import serving, to_site
 from workers.handlers.replicas.replicate import replicate
 
 PIECE = 1 << 20

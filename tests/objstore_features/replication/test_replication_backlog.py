@@ -7,17 +7,17 @@ import pytest
 from django.db import connection, transaction
 
 from buckets import control
-from core import clock
-from jobs.catalogue import REPLICATION_RESYNC, REPLICATION_VERIFY
-from jobs.enqueue import enqueue
-from jobs.models import FeedCursor
-from objstore_django import statements
-from replication import backlog, links
-from replication.errors import Refused
-from replication.models import Link, Selection, Tombstone, Transfer
-from replication.targets.local import LocalTarget
-from tests.rest.boto import read
-from tests.rest.replicating import DELETES, apply_lifecycle, link, run, versions
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import REPLICATION_RESYNC, REPLICATION_VERIFY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.models import Link, Selection, Tombstone, Transfer
+from objstore_features.replication.targets.local import LocalTarget
+from objstore_features.replication.transfers import backlog, links
+from tests.support.in_process.boto import read
+from tests.support.in_process.replicating import DELETES, apply_lifecycle, link, run, versions
 from workers.handlers.replicas.replication_resync import replication_resync
 
 TAGGED = {"tags": {"t": "1"}}

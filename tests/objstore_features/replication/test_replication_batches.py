@@ -11,15 +11,16 @@ from crc32c import crc32c
 from objects.rate_limits.token_buckets import LocalBuckets, SharedBuckets
 from objects.services.access_logs import recording
 from objects.store import Store
-from replication import batch_format, sender
-from replication.batch_format import Item
-from replication.manifest import DIGEST_HEADER, VERSIONS_HEADER
-from replication.models import Link, Transfer
-from s3.handlers import replication as handlers
-from tenants.models import AccountUser
-from tests.rest.boto import read
-from tests.rest.replicating import DELETES, link, own_remote, run, versions
+from objstore_api.s3.handlers import replication as handlers
+from objstore_core.tenants.models import AccountUser
+from objstore_features.replication.formats import batch_format
+from objstore_features.replication.formats.batch_format import Item
+from objstore_features.replication.formats.manifest import DIGEST_HEADER, VERSIONS_HEADER
+from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.sending import sender
 from tests.support.front import error, serving, to_site
+from tests.support.in_process.boto import read
+from tests.support.in_process.replicating import DELETES, link, own_remote, run, versions
 from tests.support.repository import REPOSITORY
 
 GOLDEN = json.loads((REPOSITORY / "tests/golden/replication_batch.json").read_text())

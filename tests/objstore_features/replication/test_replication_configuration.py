@@ -5,11 +5,11 @@ import json
 import pytest
 
 from buckets.models import BucketDocument
-from replication.models import Link
-from tests.rest.aws import Aws, allow, trust
-from tests.rest.boto import refused
-from tests.rest.logins import logged_in
-from tests.rest.replicating import link, run, versions
+from objstore_features.replication.models import Link
+from tests.support.in_process.aws import Aws, allow, trust
+from tests.support.in_process.boto import refused
+from tests.support.in_process.logins import logged_in
+from tests.support.in_process.replicating import link, run, versions
 
 ON, OFF, QUARTER = {"Status": "Enabled"}, {"Status": "Disabled"}, {"Minutes": 15}
 TAG = {"Key": "a", "Value": "b"}

@@ -8,11 +8,12 @@ from functools import partial
 
 import pytest
 
-from jobs.models import FeedCursor
-from objstore_django import statements
-from replication import backlog, links
-from replication.models import Link, PlainReplica, Selection, Transfer
-from tests.rest.replicating import (
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import FeedCursor
+from objstore_features.replication.models import Link, PlainReplica, Selection, Transfer
+from objstore_features.replication.transfers import backlog, links
+from tests.support.front import error
+from tests.support.in_process.replicating import (
     DELETES,
     apply_lifecycle,
     link,
@@ -22,7 +23,6 @@ from tests.rest.replicating import (
     shrink_pieces,
     versions,
 )
-from tests.support.front import error
 from tests.support.regions import create_versioned
 from workers.handlers.replicas.replicate import replicate
 

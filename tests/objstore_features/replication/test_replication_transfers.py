@@ -15,17 +15,25 @@ import pytest
 from botocore.exceptions import ClientError
 from django.db.models import F
 
-from core import config as configuration
-from core.errors import InvalidRequest
-from core.io.streams import Whole
-from jobs.step import GiveUp, NotYet
 from objects.models import Upload
-from replication import admission, framing, pump, remote_client, remotes
-from replication.manifest import DIGEST_HEADER, VERSIONS_HEADER, parse_manifest
-from replication.models import Link, Transfer
-from tenants.models import AccountUser
-from tests.rest.boto import read, upload_parts
-from tests.rest.replicating import (
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io.streams import Whole
+from objstore_core.jobs.step import GiveUp, NotYet
+from objstore_core.tenants.models import AccountUser
+from objstore_features.replication.formats import framing
+from objstore_features.replication.formats.manifest import (
+    DIGEST_HEADER,
+    VERSIONS_HEADER,
+    parse_manifest,
+)
+from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.peers import remote_client, remotes
+from objstore_features.replication.sending import admission
+from objstore_features.replication.transfers import pump
+from tests.support.front import dripping, endless, error, serving, to_site
+from tests.support.in_process.boto import read, upload_parts
+from tests.support.in_process.replicating import (
     apply_lifecycle,
     link,
     own_remote,
@@ -34,7 +42,6 @@ from tests.rest.replicating import (
     shrink_pieces,
     versions,
 )
-from tests.support.front import dripping, endless, error, serving, to_site
 from tests.support.repository import REPOSITORY
 from workers.handlers.replicas.replicate import replicate
 from workers.handlers.replicas.replication_verify import replication_verify

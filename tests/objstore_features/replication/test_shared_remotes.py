@@ -6,13 +6,13 @@ from io import StringIO
 import pytest
 from django.core.management import call_command
 
-from core.config import config
-from core.errors import InvalidRequest
-from objstore_events.models import EventTarget
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidRequest
+from objstore_features.events.models import EventTarget
+from objstore_features.replication.models import Link, Remote
+from objstore_features.replication.peers import claims, remotes
 from objstore_site.hosts import sharing
-from replication import claims, remotes
-from replication.models import Link, Remote
-from tests.rest.replicating import link
+from tests.support.in_process.replicating import link
 
 
 @pytest.fixture(autouse=True)

@@ -7,8 +7,8 @@ import pytest
 from django.core.management import CommandError
 from django.db.migrations.recorder import MigrationRecorder
 
-from tenants import accounts
-from tenants.models import Tenant
+from objstore_core.tenants import accounts
+from objstore_core.tenants.models import Tenant
 from tests.support.commands import run
 from tests.support.repository import REPOSITORY
 

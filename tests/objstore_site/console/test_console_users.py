@@ -6,7 +6,7 @@ import pytest
 from django.contrib.auth.models import Group, Permission, User
 from django.test import Client
 
-from tenants.models import Audit
+from objstore_core.tenants.models import Audit
 from tests.support.console import opened, save
 
 pytestmark = pytest.mark.django_db

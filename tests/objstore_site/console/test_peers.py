@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.test import RequestFactory
 
-from core.config import override
+from objstore_core.base.config import override
 from objstore_site.console import peers
 
 

@@ -17,7 +17,7 @@ import requests
 import uvicorn
 from uvicorn.server import ServerState
 
-from core.config import config
+from objstore_core.base.config import config
 from objstore_site.console import web
 from objstore_site.console.application import BODY_BYTES
 from objstore_site.local.waiting import wait_until

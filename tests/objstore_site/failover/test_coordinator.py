@@ -8,11 +8,11 @@ from itertools import count
 import pytest
 from msgspec.structs import replace
 
-from objstore_site.ha.coordinator import Coordinator, Situation
-from objstore_site.ha.etcd import Member
-from objstore_site.ha.members import peer_url
-from objstore_site.ha.reports import Report, Standby
-from objstore_site.ha.roster import Profile, Role, founded_by
+from objstore_site.failover.coordinator import Coordinator, Situation
+from objstore_site.failover.etcd import Member
+from objstore_site.failover.members import peer_url
+from objstore_site.failover.reports import Report, Standby
+from objstore_site.failover.roster import Profile, Role, founded_by
 
 
 def profile(name, zone=None, **fields):

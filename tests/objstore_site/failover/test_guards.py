@@ -2,10 +2,10 @@
 
 import pytest
 
-from objstore_site.ha.etcd import LEADER, Entry
-from objstore_site.ha.guards import release_dead_leader
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Host, Profile, Role, Roster
+from objstore_site.failover.etcd import LEADER, Entry
+from objstore_site.failover.guards import release_dead_leader
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Profile, Role, Roster
 
 HOSTS = tuple(Host(profile=Profile(name=name, address=name), role=Role.VOTER) for name in "abc")
 

@@ -7,12 +7,12 @@ import pytest
 from msgspec.structs import replace as replace_fields
 from psycopg.conninfo import conninfo_to_dict
 
-from core.config import Config
-from core.db import conninfo
-from core.errors import ConfigurationError
-from objstore_site.ha import roster as rosters
-from objstore_site.ha.roster import Role
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config
+from objstore_core.base.db import conninfo
+from objstore_core.base.errors import ConfigurationError
+from objstore_site.failover import roster as rosters
+from objstore_site.failover.roster import Role
+from objstore_site.failover.site import Site
 from objstore_site.hosts import joining, membership
 from objstore_site.hosts.membership import Membership
 from tests.support.repository import REPOSITORY

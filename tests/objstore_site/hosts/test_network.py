@@ -1,6 +1,6 @@
 import pytest
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from objstore_site.hosts import network
 
 

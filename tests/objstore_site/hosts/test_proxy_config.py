@@ -14,8 +14,8 @@ from uuid import uuid4
 import pytest
 from django.core.management import CommandError, call_command
 
-from core.config import config
-from objstore_site.ha import roster
+from objstore_core.base.config import config
+from objstore_site.failover import roster
 from objstore_site.hosts import membership, proxy_config
 from storage_nodes.models import Drive, Node, Zone
 from tests.support import balancers

@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from objstore_site.ha.roster import Profile, founded_by
+from objstore_site.failover.roster import Profile, founded_by
 from objstore_site.hosts import removal
 from storage_nodes.models import Node, Zone
 

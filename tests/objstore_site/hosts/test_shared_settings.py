@@ -6,9 +6,9 @@ from unittest import mock
 
 import pytest
 
-from core.config import apply_flags, config, override
-from core.errors import StoreError
-from core.settings.flags import read_flags
+from objstore_core.base.config import apply_flags, config, override
+from objstore_core.base.errors import StoreError
+from objstore_core.base.settings.flags import read_flags
 from objstore_site.hosts import membership, remembered, shared_settings
 from objstore_site.hosts.membership import Membership
 from tests.support.repository import REPOSITORY

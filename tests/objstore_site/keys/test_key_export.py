@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 from django.core.management.base import CommandError
 
-from core import crypto, key_files
-from core.config import config, install, override
-from core.errors import BadFormat
-from core.key_files import Kind
+from objstore_core.base import crypto, key_files
+from objstore_core.base.config import config, install, override
+from objstore_core.base.errors import BadFormat
+from objstore_core.base.key_files import Kind
 from objstore_site.keys import export_format
 from storage_nodes.node import keyfile
 from tests.support.commands import run_json

@@ -13,25 +13,30 @@ import pytest
 from django.contrib.auth.models import User
 
 from buckets.models import StorageClass
-from core import crypto, failpoints, key_files
-from core.config import config, override
-from core.errors import CapabilityRefused, ConfigurationError, FailpointRaised, OperationAborted
-from core.key_files import Kind, Phase
-from kms import control
-from kms.models import KmsKey
 from objects.tiers import remote
-from objstore_events import targets
-from objstore_events.senders import Destination
+from objstore_core.base import crypto, failpoints, key_files
+from objstore_core.base.config import config, override
+from objstore_core.base.errors import (
+    CapabilityRefused,
+    ConfigurationError,
+    FailpointRaised,
+    OperationAborted,
+)
+from objstore_core.base.key_files import Kind, Phase
+from objstore_core.kms import control
+from objstore_core.kms.models import KmsKey
+from objstore_core.tenants import accounts, second_factor
+from objstore_core.tenants.keyring import keyring
+from objstore_core.tenants.models import AccessKey, SecondFactor
+from objstore_features.events import targets
+from objstore_features.events.senders import Destination
+from objstore_features.replication.models import Remote
+from objstore_features.replication.peers.remote_client import secret_of
 from objstore_site.keys import exporting, nodes, resealing, rotation, status
-from replication.models import Remote
-from replication.remote_client import secret_of
 from storage_nodes.cluster.registration import cluster_key, register_node
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import key_envelope, keyfile
 from storage_nodes.stores.http import HttpNode
-from tenants import accounts, second_factor
-from tenants.keyring import keyring
-from tenants.models import AccessKey, SecondFactor
 from tests.support.commands import run, run_json
 from tests.support.nodes import RunningNode
 

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from core.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument
 from objstore_site.keys import passphrase
 
 

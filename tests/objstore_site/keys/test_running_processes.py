@@ -6,11 +6,11 @@ from uuid import uuid4
 
 import pytest
 
-from core import clock, crypto, key_files
-from core.config import override
-from core.errors import CapabilityRefused, ShardMissing
-from core.key_files import Kind
 from objects.services.presign import MAX_EXPIRES_S, other_signing_secrets, signing_secret
+from objstore_core.base import clock, crypto, key_files
+from objstore_core.base.config import override
+from objstore_core.base.errors import CapabilityRefused, ShardMissing
+from objstore_core.base.key_files import Kind
 from storage_nodes.formats.channel import READ, REQUEST
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.http import HttpNode

@@ -138,7 +138,9 @@ def test_last_words_are_the_error_not_the_farewell(make_child) -> None:
     assert child.last_words() == "Error: no disk"
 
 
-@pytest.mark.parametrize("said", ["CommandError", "core.errors.InvalidTag: InvalidTag"])
+@pytest.mark.parametrize(
+    "said", ["CommandError", "objstore_core.base.errors.InvalidTag: InvalidTag"]
+)
 def test_last_words_are_for_people(make_child, said: str) -> None:
     child = make_child(f"print('{said}: No such colour.')")
     child.start()

@@ -7,14 +7,14 @@ import pytest
 from django.core.management.base import CommandError
 
 from buckets import control
-from core.config import config, override
-from core.errors import ConfigurationError
+from objstore_core.base.config import config, override
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.tenants.models import Audit, Tenant
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from storage_nodes.cluster import default_policy
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import policy
-from tenants.models import Audit, Tenant
 from tests.support.commands import run
 
 pytestmark = pytest.mark.django_db

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.home import Home
 from objstore_site.local.ports import refuse_taken_ports

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from core.config import config
+from objstore_core.base.config import config
 from objstore_site.local.terminal import Terminal
 
 SECRETS = {"secret_key": "SECRET-1", "admin_password": "SECRET-2", "api_token": "SECRET-3"}

@@ -15,8 +15,8 @@ from django.http import HttpResponse
 from django.test import Client
 from pytest_django import Settings
 
-from core.config import config
-from tenants.models import Audit
+from objstore_core.base.config import config
+from objstore_core.tenants.models import Audit
 from tests.support.commands import run, run_json
 from tests.support.repository import REPOSITORY
 

@@ -10,16 +10,16 @@ import pytest
 from django.contrib.auth.models import User
 from django.core.management.base import CommandError
 
-from core import clock
-from core import config as configuration
-from jobs.partitions import BY_DAY
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base import config as configuration
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.partitions import BY_DAY
+from objstore_core.tenants import accounts, credentials, tokens
+from objstore_core.tenants.models import AccessKey
 from objstore_site.hosts import membership
 from objstore_site.local import credentials as told
 from objstore_site.local.home import Home
 from storage_nodes.models import Drive, Node, Zone
-from tenants import accounts, credentials, tokens
-from tenants.models import AccessKey
 from tests.support.commands import run
 
 pytestmark = pytest.mark.django_db

@@ -15,9 +15,9 @@ from django.core.management.base import CommandError
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.loader import MigrationLoader
 
-from objstore_site import functions
 from objstore_site.local.waiting import wait_until
 from objstore_site.management.commands import migrate
+from objstore_site.preparation import functions
 from tests.support.repository import REPOSITORY
 
 OLD = sorted((REPOSITORY / "tests" / "golden").glob("schema-*.sql"))

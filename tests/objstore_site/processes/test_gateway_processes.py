@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from objstore_site.processes import gateway
 from tests.support.nodes import wait_until
 

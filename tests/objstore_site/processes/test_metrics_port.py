@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import requests
 
-from core.config import override
-from core.observability import metrics
+from objstore_core.base.config import override
+from objstore_core.base.observability import metrics
 from tests.support.local_store import free_ports, wait_for
 from tests.support.repository import REPOSITORY
 

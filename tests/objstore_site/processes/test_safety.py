@@ -7,8 +7,8 @@ from dataclasses import replace
 import psycopg
 import pytest
 
-from core.config import config
-from core.errors import ConfigurationError
+from objstore_core.base.config import config
+from objstore_core.base.errors import ConfigurationError
 from objstore_site.processes.safety import (
     connections_needed,
     refuse_absent_redis,

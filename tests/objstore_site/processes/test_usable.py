@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from core.config import config
-from core.errors import ConfigurationError
+from objstore_core.base.config import config
+from objstore_core.base.errors import ConfigurationError
 from objstore_site.processes.usable import refuse_unusable_settings
 
 

@@ -7,7 +7,7 @@ import sys
 import psutil
 import pytest
 
-from jobs.catalogue import FAMILIES
+from objstore_core.jobs.catalogue import FAMILIES
 from objstore_site.processes.worker_pools import EXTERNAL, STORAGE, queues
 from tests.support.local_store import wait_for
 from tests.support.repository import REPOSITORY

@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from core import clock
-from core.errors import BackupError
-from objstore_site.backups import restore
+from objstore_core.base import clock
+from objstore_core.base.errors import BackupError
 from objstore_site.local import privileges
 from objstore_site.management.commands.backup import parse_time
+from objstore_site.recovery import restore
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from core.config import config, override
-from objstore_site.backups import last_run
+from objstore_core.base.config import config, override
+from objstore_site.recovery import last_run
 from storage_nodes.node import keyfile
 from tests.support.local_store import LocalStore
 

@@ -3,15 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from core.config import Config
-from core.errors import InvalidRequest
-from objstore_site.ha import data_directory, recovery
-from objstore_site.ha.recovery import Survey
-from objstore_site.ha.reports import Report
-from objstore_site.ha.roster import Host, Profile, Role, Roster
-from objstore_site.ha.site import Site
+from objstore_core.base.config import Config
+from objstore_core.base.errors import InvalidRequest
+from objstore_site.failover import data_directory
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Profile, Role, Roster
+from objstore_site.failover.site import Site
 from objstore_site.hosts import membership
 from objstore_site.hosts.membership import Membership
+from objstore_site.recovery import lost_database as recovery
+from objstore_site.recovery.lost_database import Survey
 
 HOSTS = tuple(
     Host(

@@ -5,10 +5,10 @@ from uuid import UUID
 import pytest
 from django.db import transaction
 
-from jobs.catalogue import SURVEY
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import SURVEY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
 from storage_nodes.cluster import baseline, survey
 from storage_nodes.cluster.status import status
 from storage_nodes.maintenance import layouts

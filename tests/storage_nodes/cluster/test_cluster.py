@@ -9,11 +9,11 @@ import psycopg
 import pytest
 from django.core.management import CommandError
 
-from core import clock
-from jobs.models import Change
+from objstore_core.base import clock
+from objstore_core.jobs.models import Change
+from objstore_core.tenants.models import Audit
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node, SegmentShard
-from tenants.models import Audit
 from tests.support import session
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json

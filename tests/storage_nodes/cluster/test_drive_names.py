@@ -5,7 +5,7 @@ from uuid import uuid4
 import pytest
 from django.core.management import CommandError
 
-from core import config as configuration
+from objstore_core.base import config as configuration
 from storage_nodes.models import Drive
 from tests.support.commands import run, run_json
 

@@ -9,10 +9,10 @@ from uuid import UUID
 import psycopg
 import pytest
 
-from core import clock
-from core import config as configuration
-from core.config import config
-from core.db.pools import Lanes
+from objstore_core.base import clock
+from objstore_core.base import config as configuration
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
 from storage_nodes.cluster.health import NODE_PATIENCE, Health, run
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.keyfile import NodeKey

@@ -7,10 +7,10 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from core import config as configuration
-from core.config import config
-from core.db.pools import Lanes
-from core.errors import DriveGone
+from objstore_core.base import config as configuration
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import DriveGone
 from storage_nodes.cluster.inventory import Inventory, count_active
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore

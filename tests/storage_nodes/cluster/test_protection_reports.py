@@ -4,9 +4,9 @@ from uuid import UUID
 
 import pytest
 
-from core.observability import metrics
-from dashboard import attention
-from objstore_django import statements
+from objstore_api.dashboard import attention
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
 from storage_nodes.models import Node
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json

@@ -8,10 +8,10 @@ from uuid import UUID
 import pytest
 from django.core.management import CommandError
 
-from core import config as configuration
-from core.errors import ConfigurationError, InvalidRequest
-from core.names import new_id
-from objstore_django import statements
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import ConfigurationError, InvalidRequest
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster import restarts
 from storage_nodes.cluster.registration import Registered, register_node
 from storage_nodes.formats.shard_name import ShardName

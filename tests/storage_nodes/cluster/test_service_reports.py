@@ -7,15 +7,15 @@ import pytest
 from msgspec.structs import replace
 
 from buckets import default_policy
-from core import clock
-from core import config as configuration
-from core.observability import metrics
-from dashboard import attention
 from objects.services.reports import availability
-from objstore_site.ha import overview, roster
-from objstore_site.ha.client import Agents
-from objstore_site.ha.reports import Report, Standby, View, view_file
-from objstore_site.ha.roster import Host, Profile, Role, Roster
+from objstore_api.dashboard import attention
+from objstore_core.base import clock
+from objstore_core.base import config as configuration
+from objstore_core.base.observability import metrics
+from objstore_site.failover import overview, roster
+from objstore_site.failover.client import Agents
+from objstore_site.failover.reports import Report, Standby, View, view_file
+from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.hosts import membership, service
 from objstore_site.local.durability import describe_service
 from objstore_site.local.home import Home

@@ -13,8 +13,8 @@ from uuid import UUID
 
 import pytest
 
-from core.config import config
-from core.errors import NotEnoughShards
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotEnoughShards
 from storage_nodes.erasure.coding import IsalCoder, PyeclibCoder, coder
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located

@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import ShardMissing
+from objstore_core.base.errors import ShardMissing
 from storage_nodes.formats.shard_name import JournalName, ShardName
 from storage_nodes.stores.base import ShardStore
 from tests.support.shard_stores import BLOCK, content, publish

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import DriveFenced, ShardExists, ShardMissing
+from objstore_core.base.errors import DriveFenced, ShardExists, ShardMissing
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import Purpose, ShardStore
 from tests.support.nodes import eventually

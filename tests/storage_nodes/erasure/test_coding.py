@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from core.config import override
-from core.errors import NotEnoughShards
+from objstore_core.base.config import override
+from objstore_core.base.errors import NotEnoughShards
 from storage_nodes.erasure.coding import Buffer, Coder, IsalCoder, PyeclibCoder, coder
 
 CODES = [(6, 3), (4, 2), (8, 4), (10, 4), (2, 1), (3, 2), (20, 12)]

@@ -8,7 +8,7 @@ from crc32c import crc32c
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import BadFormat, ShardCorrupt
+from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import (
     RECORD_HEADER,

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import BadFormat, ShardCorrupt
+from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.shard_file import (
     HEADER_SIZE,

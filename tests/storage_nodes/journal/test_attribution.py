@@ -6,10 +6,10 @@ import pytest
 from django.contrib.auth.models import Group
 from django.db import IntegrityError, connection, transaction
 
-from core.request_context import RequestContext, acting_as
-from jobs.models import Change
-from jobs.step import Step
-from journal import feed
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.jobs.models import Change
+from objstore_core.jobs.step import Step
+from storage_nodes.journal import feed
 from tests.support.commands import run
 from tests.support.journals import settle
 from tests.support.namespace import namespace

@@ -6,12 +6,12 @@ import psycopg
 import pytest
 from django.core.management.base import CommandError
 
-from core.errors import InvalidArgument, ResyncRequired
-from core.observability import metrics
-from jobs import feed_status
-from journal import feed, queries
-from objstore_django import statements
-from tenants import accounts
+from objstore_core.base.errors import InvalidArgument, ResyncRequired
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import feed_status
+from objstore_core.tenants import accounts
+from storage_nodes.journal import feed, queries
 from tests.support import session
 from tests.support.commands import run, run_json
 from tests.support.drives import installed

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from uuid import UUID
 
-from journal import files as journal_files
-from journal.files import SYNC_EVERY, Writing, new_attempt
-from journal.format import Encoder, JournalHeader, Place
 from storage_nodes.formats.shard_name import FileName, JournalName
+from storage_nodes.journal import files as journal_files
+from storage_nodes.journal.files import SYNC_EVERY, Writing, new_attempt
+from storage_nodes.journal.format import Encoder, JournalHeader, Place
 from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.shard_stores import AttendedStore
 

@@ -12,8 +12,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import BadFormat, ShardCorrupt
-from journal.format import (
+from objstore_core.base.errors import BadFormat, ShardCorrupt
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal.format import (
     FOOTER_SIZE,
     HEADER_SIZE,
     Decoder,
@@ -24,7 +25,6 @@ from journal.format import (
     decode,
     parse_header,
 )
-from storage_nodes.formats.shard_name import JournalName
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden" / "journal-1"

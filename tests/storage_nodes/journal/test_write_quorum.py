@@ -2,9 +2,9 @@
 
 import pytest
 
-from core.errors import QuorumNotMet
-from journal import files
+from objstore_core.base.errors import QuorumNotMet
 from storage_nodes.formats.shard_name import parse_name
+from storage_nodes.journal import files
 from tests.support.nodes import opened, running_node
 
 

@@ -9,8 +9,8 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import NotEnoughShards, ShardCorrupt
-from core.names import new_id
+from objstore_core.base.errors import NotEnoughShards, ShardCorrupt
+from objstore_core.base.names import new_id
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE, parse_footer

@@ -8,12 +8,12 @@ import pytest
 from django.core.management import CommandError
 from django.db import connection
 
-from core import config as configuration
-from jobs.models import Job
+from objstore_core.base import config as configuration
+from objstore_core.jobs.models import Job
+from objstore_core.tenants.models import Audit
 from storage_nodes.cluster.registration import register_node
 from storage_nodes.models import Drive, Node
 from storage_nodes.segment_models import Segment
-from tenants.models import Audit
 from tests.support.clusters import store_coded
 from tests.support.commands import run, run_json
 from tests.support.nodes import RunningNode, running_node

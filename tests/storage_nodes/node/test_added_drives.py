@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from storage_nodes.node import added_drives
 from tests.support.repository import REPOSITORY
 

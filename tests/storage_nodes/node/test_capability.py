@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import CapabilityRefused
+from objstore_core.base.errors import CapabilityRefused
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node import capability
 

@@ -9,9 +9,9 @@ from uuid import uuid4
 import aiohttp
 import pytest
 
-from core import config as configuration
-from core import failpoints
-from core.errors import CapabilityRefused, DriveGone, NodeUnreachable, StoreError
+from objstore_core.base import config as configuration
+from objstore_core.base import failpoints
+from objstore_core.base.errors import CapabilityRefused, DriveGone, NodeUnreachable, StoreError
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.identity import format_drive
 from storage_nodes.stores.http import HttpNode, HttpShardStore

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from core.errors import StoreError
-from core.names import new_id
+from objstore_core.base.errors import StoreError
+from objstore_core.base.names import new_id
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName

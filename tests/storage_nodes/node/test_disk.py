@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from core.io.malloc import page_aligned
+from objstore_core.base.io.malloc import page_aligned
 from storage_nodes.node.disk import Disk
 
 PAGE = 4096

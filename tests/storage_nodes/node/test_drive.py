@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import DriveFenced, DriveGone, ShardExists, ShardMissing
+from objstore_core.base.errors import DriveFenced, DriveGone, ShardExists, ShardMissing
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.drafts import OpenFile
 from tests.support.disks import DriveOnDisk, TestDisk

@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import DriveFull
+from objstore_core.base.errors import DriveFull
 from storage_nodes.formats.shard_name import JournalName, ShardName
 from storage_nodes.node.drive import DriveLimits
 from tests.support.disks import DriveOnDisk, TestDisk

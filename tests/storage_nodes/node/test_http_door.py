@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 from aiohttp.test_utils import TestServer
 
-from core.errors import (
+from objstore_core.base.errors import (
     CapabilityRefused,
     DriveGone,
     InvalidArgument,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from core.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError
 from storage_nodes.node import keyfile
 
 

@@ -9,7 +9,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import DriveFenced, DriveGone
+from objstore_core.base.errors import DriveFenced, DriveGone
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.identity import DriveRefused, format_drive, read_identity

@@ -5,9 +5,9 @@ from contextlib import suppress
 
 import pytest
 
-from core import key_files
-from core.errors import ConfigurationError
-from core.key_files import KeyFile, Kind
+from objstore_core.base import key_files
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.key_files import KeyFile, Kind
 from storage_nodes.node import keyfile, tls
 
 SECRET = bytes(range(32))

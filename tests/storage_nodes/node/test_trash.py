@@ -10,8 +10,8 @@ from uuid import UUID
 
 import pytest
 
-from core import clock, failpoints
-from core.errors import DriveFenced, DriveFull, FailpointRaised
+from objstore_core.base import clock, failpoints
+from objstore_core.base.errors import DriveFenced, DriveFull, FailpointRaised
 from storage_nodes.formats.shard_name import BackupName, ShardName
 from storage_nodes.node import trash
 from storage_nodes.node.drive import DriveLimits

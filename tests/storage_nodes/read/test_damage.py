@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import DatabaseUnavailable
+from objstore_core.base.errors import DatabaseUnavailable
 from storage_nodes.read.damage import QUIET_S, SLOW_S, Damage
 from tests.support.clock import FakeClock
 

@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from core.config import config
+from objstore_core.base.config import config
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
 from storage_nodes.segments import Segments

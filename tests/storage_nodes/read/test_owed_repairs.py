@@ -33,7 +33,7 @@ def test_a_repair_that_waits_is_left_to_wait_unless_it_became_more_urgent(
     rows.execute("update drive set state = 'gone' where id = %s", (lost,))
     owe = "select owe_repairs('00000000-0000-0000-0000-000000000000', 9)"
     rows.execute(owe)
-    # As a job that has to wait is put back: jobs/queries.py, RELEASE.
+    # As a job that has to wait is put back: objstore_core/jobs/queries.py, RELEASE.
     rows.execute("update job set priority = priority + 100, run_at = now() + interval '1 hour'")
     look = "select priority, run_at > now() from job where family = 'repair'"
     rows.execute(owe)

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterator
 
 import pytest
 
-from core.errors import NotEnoughShards, ShardMissing, StaleEpoch
+from objstore_core.base.errors import NotEnoughShards, ShardMissing, StaleEpoch
 from storage_nodes.read.race import MIN_HEDGE_S, Pace, first_answers
 
 

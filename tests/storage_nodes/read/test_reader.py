@@ -7,8 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from core import clock
-from core.errors import ShardMissing
+from objstore_core.base import clock
+from objstore_core.base.errors import ShardMissing
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
 from storage_nodes.read.shard_reads import MAX_AGE_S

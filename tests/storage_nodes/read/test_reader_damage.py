@@ -5,7 +5,7 @@ from itertools import combinations
 
 import pytest
 
-from core.errors import NotEnoughShards
+from objstore_core.base.errors import NotEnoughShards
 from storage_nodes.formats.pack_format import record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName

@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import CapabilityRefused, NodeUnreachable, ShardMissing
+from objstore_core.base.errors import CapabilityRefused, NodeUnreachable, ShardMissing
 from storage_nodes.formats.channel import MAX_BYTES, READ, REQUEST, STAT, WRITE
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName

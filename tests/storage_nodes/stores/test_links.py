@@ -11,7 +11,7 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import NodeUnreachable
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.node import packets
 from storage_nodes.node.page import PageView
 from storage_nodes.stores import links as links_module

@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import (
+from objstore_core.base.errors import (
     CapabilityRefused,
     DriveFenced,
     DriveGone,

@@ -6,8 +6,8 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import DriveFenced, DriveFull, NodeUnreachable, ShardMissing
-from core.io.malloc import page_aligned
+from objstore_core.base.errors import DriveFenced, DriveFull, NodeUnreachable, ShardMissing
+from objstore_core.base.io.malloc import page_aligned
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
 from tests.support.disks import TestDisk
@@ -42,7 +42,7 @@ async def test_what_is_appended_to_a_durable_file_is_written_durably_in_one_call
     shared: RunningNode, name: ShardName
 ) -> None:
     if not hasattr(os, "RWF_DSYNC"):
-        pytest.skip("this Python writes durably in two calls: core.io.linux")
+        pytest.skip("this Python writes durably in two calls: objstore_core.base.io.linux")
     disk = TestDisk()
     async with opened(shared, 0, disk) as store:
         file = await store.create(name, purpose="pack", header=b"head")

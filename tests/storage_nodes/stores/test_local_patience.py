@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from core.errors import NodeUnreachable
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.local import LocalShardStore
 from tests.support.hanging import HangingDisk, hold_reads

@@ -6,9 +6,9 @@ from uuid import UUID
 
 import pytest
 
-from core import failpoints
-from core.config import NEVER, override
-from core.errors import DriveFenced
+from objstore_core.base import failpoints
+from objstore_core.base.config import NEVER, override
+from objstore_core.base.errors import DriveFenced
 from storage_nodes.located import Stored
 from storage_nodes.write import batches, fanout
 from storage_nodes.write.batches import SMALLEST

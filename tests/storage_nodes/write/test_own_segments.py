@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from core import clock
-from core.errors import NodeUnreachable, NotEnoughDrives, StoreError
+from objstore_core.base import clock
+from objstore_core.base.errors import NodeUnreachable, NotEnoughDrives, StoreError
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.write.own_segments import FORGOTTEN_S

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from core.errors import SegmentClosed
+from objstore_core.base.errors import SegmentClosed
 from storage_nodes.formats.pack_format import aligned, parse_record, record_length, scan
 from tests.support.clock import FakeClock
 from tests.support.pack_bench import SEGMENT, VERSION, PackBench, stored

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from core.errors import DriveFenced, QuorumNotMet, SegmentClosed
+from objstore_core.base.errors import DriveFenced, QuorumNotMet, SegmentClosed
 from storage_nodes.formats.pack_format import scan
 from storage_nodes.write.pack import STALL_S
 from tests.support.clock import FakeClock

@@ -5,8 +5,8 @@ from uuid import UUID
 
 import pytest
 
-from core.config import config
-from core.errors import NodeUnreachable
+from objstore_core.base.config import config
+from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.write.packs import PLACEMENT_RETRY_S, Packs
 from tests.support.segments import HandTimer, MemoryBench, until

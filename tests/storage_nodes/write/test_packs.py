@@ -8,8 +8,8 @@ from uuid import UUID
 
 import pytest
 
-from core.config import Packing, config
-from core.errors import DriveFenced, NotEnoughDrives, SegmentClosed
+from objstore_core.base.config import Packing, config
+from objstore_core.base.errors import DriveFenced, NotEnoughDrives, SegmentClosed
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE, parse_header

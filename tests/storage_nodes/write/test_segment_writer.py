@@ -7,7 +7,7 @@ from weakref import ref
 
 import pytest
 
-from core.errors import QuorumNotMet, SegmentClosed
+from objstore_core.base.errors import QuorumNotMet, SegmentClosed
 from storage_nodes.erasure.coding import PyeclibCoder
 from storage_nodes.erasure.striping import Striping
 from storage_nodes.formats.shard_file import HEADER_SIZE

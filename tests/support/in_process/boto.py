@@ -12,7 +12,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from urllib3 import HTTPResponse
 
-from tenants import credentials
+from objstore_core.tenants import credentials
 from tests.support.asgi import ENDPOINT
 from tests.support.raw_asgi import Request, plain
 

@@ -9,7 +9,7 @@ import pytest
 @pytest.fixture(scope="module")
 def site(module_database):
     # A conftest may be loaded before Django is set up, and models need that.
-    with importlib.import_module("tests.rest.site").running_site() as running:
+    with importlib.import_module("tests.support.in_process.site").running_site() as running:
         yield running
 
 
@@ -43,7 +43,7 @@ def versioned(api):
 @pytest.fixture
 def s3(api):
     """boto3, as the root user of `api`."""
-    return importlib.import_module("tests.rest.boto").boto_client(api)
+    return importlib.import_module("tests.support.in_process.boto").boto_client(api)
 
 
 @pytest.fixture

@@ -6,12 +6,12 @@ from django.db.models import F
 
 from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.models import AccessLevel, BucketDocument
-from core.io import bridge
 from objects.models import AccessSummary, ObjectAccess, Version
 from objects.read_tracker import ReadTracker
 from objects.services.tiers import control
 from objects.services.tiers.access import levels
-from tests.rest.tiered import CONTENT, Tiered, finish
+from objstore_core.base.io import bridge
+from tests.support.in_process.tiered import CONTENT, Tiered, finish
 from tests.support.work import perform
 from workers.handlers.tiers.access_scan import access_scan
 from workers.handlers.tiers.promote import promote

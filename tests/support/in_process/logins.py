@@ -3,8 +3,8 @@
 from django.contrib.auth.models import User
 from django.test import Client
 
-from core.names import random_hex
-from tenants.models import ConsoleAccount
+from objstore_core.base.names import random_hex
+from objstore_core.tenants.models import ConsoleAccount
 
 
 def logged_in(api):

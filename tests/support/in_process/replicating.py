@@ -8,19 +8,20 @@ from django.db.models import Q
 from benchmarks.peers import PEERS
 from buckets import control
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule
-from core import clock
-from core.names import random_hex
-from core.request_context import RequestContext, acting_as
-from jobs.models import Job
-from jobs.step import NotYet
 from objects.models import Version
 from objects.services.lifecycle.actions import plan
 from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.selection import pages
-from replication import models, remotes
-from replication.models import Link, Transfer
-from tenants import credentials
-from tests.s3.accounts import client_for
+from objstore_core.base import clock
+from objstore_core.base.names import random_hex
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
+from objstore_core.tenants import credentials
+from objstore_features.replication import models
+from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.peers import remotes
+from tests.support.accounts import client_for
 from tests.support.front import serving, to_server
 from tests.support.journals import settle
 from workers.handlers.replicas.replicate import replicate

@@ -8,16 +8,16 @@ from unittest.mock import patch
 from django.test import Client
 
 from buckets import control
-from core.config import config
-from core.db.pools import MISC
-from core.io import bridge
-from core.names import random_hex
-from core.signing.sigv4_client import Signer
 from objects import blocking
-from objstore_swift.gateway import Gateway as SwiftGateway
-from s3.gateway import Gateway
-from tenants import accounts, credentials, tokens
-from tenants.models import AccountUser
+from objstore_api.s3.gateway import Gateway
+from objstore_api.swift.gateway import Gateway as SwiftGateway
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import MISC
+from objstore_core.base.io import bridge
+from objstore_core.base.names import random_hex
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants import accounts, credentials, tokens
+from objstore_core.tenants.models import AccountUser
 from tests.support.namespace import store_in_memory
 from tests.support.raw_asgi import RawClient, in_header, plain
 

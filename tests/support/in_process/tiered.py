@@ -5,16 +5,16 @@ import random
 
 from django.db.models.functions import Now
 
-from core.config import override
-from core.io import bridge
-from core.names import random_hex
-from jobs import passes
-from jobs.models import FAILED, Job
-from journal.changes import ObjectChange
 from objects.metadata.found import Question
 from objects.models import RemoteCopy, Transfer, Version
-from objstore_django import statements
-from objstore_events.records import event_name
+from objstore_core.base.config import override
+from objstore_core.base.io import bridge
+from objstore_core.base.names import random_hex
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import passes
+from objstore_core.jobs.models import FAILED, Job
+from objstore_features.events.records import event_name
+from storage_nodes.journal.changes import ObjectChange
 from tests.support.commands import run_json
 from tests.support.work import perform
 from workers.handlers.versions.lifecycle import lifecycle

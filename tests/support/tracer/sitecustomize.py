@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from core.io import linux
+from objstore_core.base.io import linux
 
 _folder = os.environ.get("SYNC_TRACE")
 _fds: dict[int, int] = {}

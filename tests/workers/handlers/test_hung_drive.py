@@ -10,12 +10,12 @@ from dataclasses import dataclass
 
 import pytest
 
-from core.errors import NodeUnreachable
-from core.io import bridge
-from journal.files import drives_for
-from objstore_django import statements
+from objstore_core.base.errors import NodeUnreachable
+from objstore_core.base.io import bridge
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster.placement import place, replace
 from storage_nodes.formats.shard_name import JournalName, ShardName, first_copy
+from storage_nodes.journal.files import drives_for
 from storage_nodes.maintenance import layouts
 from storage_nodes.policy import policy
 from storage_nodes.stores.local import LocalShardStore

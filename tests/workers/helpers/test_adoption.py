@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
-from core import config as configuration
-from core import failpoints
-from core.errors import FailpointRaised
-from jobs.step import NotYet
+from objstore_core.base import config as configuration
+from objstore_core.base import failpoints
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild, retired

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from jobs.models import Job, JobFamily
+from objstore_core.jobs.models import Job, JobFamily
 from tests.support.work import family
 from workers.runtime.beat import queue_due
 from workers.runtime.runner import run_job

@@ -8,13 +8,13 @@ from datetime import timedelta
 import pytest
 from django.db import connection
 
-from core import clock, failpoints
-from core.errors import FailpointRaised
-from core.names import new_id
-from jobs import control, queries
-from jobs.catalogue import LONGEST_WAIT_S, USAGE
-from jobs.enqueue import enqueue
-from jobs.lease import Lease
+from objstore_core.base import clock, failpoints
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.base.names import new_id
+from objstore_core.jobs import control, queries
+from objstore_core.jobs.catalogue import LONGEST_WAIT_S, USAGE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.lease import Lease
 from tests.support.broker import Queue
 from tests.support.work import age, family, job, owe
 from workers.runtime.dispatcher import Dispatcher, run

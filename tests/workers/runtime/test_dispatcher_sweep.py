@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from core import clock
-from jobs.catalogue import FAMILIES
-from jobs.lease import Lease
-from jobs.models import Job, JobDone, JobFamily
+from objstore_core.base import clock
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.lease import Lease
+from objstore_core.jobs.models import Job, JobDone, JobFamily
 from tests.support.broker import Queue
 from tests.support.work import age, family, job, owe
 from workers.runtime.beat import queue_due

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from buckets import control
-from core.names import new_id
-from core.observability import metrics
-from jobs.catalogue import USAGE
-from objstore_django import statements
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import USAGE
+from objstore_core.tenants import accounts
 from storage_nodes.models import Drive, Node, Zone
-from tenants import accounts
 from tests.support.work import owe
 from workers.runtime.gauges import measure
 

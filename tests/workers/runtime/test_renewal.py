@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from core import clock
-from core.errors import LeaseLost
-from jobs.lease import Lease
+from objstore_core.base import clock
+from objstore_core.base.errors import LeaseLost
+from objstore_core.jobs.lease import Lease
 from tests.support.nodes import wait_until
 from tests.support.work import age, family, owe
 from workers.runtime.renewal import Renewals

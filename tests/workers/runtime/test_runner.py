@@ -10,11 +10,11 @@ from uuid import UUID
 import pytest
 from django.db import transaction
 
-from core import clock
-from jobs import control
-from jobs.enqueue import enqueue
-from jobs.models import Job, JobDone
-from jobs.step import Step
+from objstore_core.base import clock
+from objstore_core.jobs import control
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job, JobDone
+from objstore_core.jobs.step import Step
 from tests.support.units import EACH_STEP, UNITS, Units
 from tests.support.work import family, job, owe
 from workers.runtime import stopping

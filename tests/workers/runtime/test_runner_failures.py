@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from django.db import connection
 
-from jobs.enqueue import enqueue
-from jobs.step import GiveUp, NotYet, Step
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import GiveUp, NotYet, Step
 from tests.support.units import Killed, Units, vanish
 from tests.support.work import family, job, owe
 from workers.runtime.context import Context

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from django.db import connection
 
-from core.errors import LeaseLost
-from jobs.lease import Lease
-from jobs.step import Step
+from objstore_core.base.errors import LeaseLost
+from objstore_core.jobs.lease import Lease
+from objstore_core.jobs.step import Step
 from tests.support.units import EACH_STEP, NEVER, UNITS, Killed, Units, vanish
 from tests.support.work import age, family, job, owe
 from workers.runtime.context import Context

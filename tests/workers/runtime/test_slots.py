@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from workers.runtime.beat import queue_due
 
 pytestmark = pytest.mark.usefixtures("journaled")

@@ -10,11 +10,11 @@ from celery.fixups.django import DjangoWorkerFixup
 from django.db import Error
 from redis import Redis
 
-from core.config import config
-from core.names import new_id
-from core.observability import metrics
-from jobs.catalogue import ENCODE, FAMILIES, SEAL, USAGE
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import ENCODE, FAMILIES, SEAL, USAGE
 from objstore_site.celery import app
 from tests.support.work import owe
 from workers.runtime.registry import handler_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from jobs.catalogue import USAGE
+from objstore_core.jobs.catalogue import USAGE
 from tests.support.work import age, owe
 from workers.runtime.watchdog import DEAF_AFTER_S, Watch, oldest_waiting_s
 

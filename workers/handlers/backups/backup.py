@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import BACKUP
-from jobs.step import Step
-from objstore_backup import base_backup, control, schedule
+from objstore_core.jobs.catalogue import BACKUP
+from objstore_core.jobs.step import Step
+from objstore_features.backup import base_backup, control, schedule
 from workers.helpers.backups import run_round
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

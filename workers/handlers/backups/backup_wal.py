@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import BACKUP_WAL
-from jobs.step import Step
-from objstore_backup import archiver
+from objstore_core.jobs.catalogue import BACKUP_WAL
+from objstore_core.jobs.step import Step
+from objstore_features.backup import archiver
 from workers.helpers.backups import run_round
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import CDN, CDN_PURGE
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, Job
-from jobs.step import Step
-from objstore_cdn import consumer, purges, registry
+from objstore_core.jobs.catalogue import CDN, CDN_PURGE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, Job
+from objstore_core.jobs.step import Step
+from objstore_features.cdn import consumer, purges, registry
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

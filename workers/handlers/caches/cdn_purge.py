@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import CDN_PURGE, LONGEST_WAIT_S
-from jobs.step import NotYet, Step
-from objstore_cdn import purges
-from objstore_cdn.clients.http import PurgeFailed
-from objstore_cdn.models import Cdn
+from objstore_core.jobs.catalogue import CDN_PURGE, LONGEST_WAIT_S
+from objstore_core.jobs.step import NotYet, Step
+from objstore_features.cdn import purges
+from objstore_features.cdn.clients.http import PurgeFailed
+from objstore_features.cdn.models import Cdn
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from core.errors import InvalidBucketState, StoreError
-from jobs.catalogue import MIRROR
-from jobs.step import NotYet, Step
-from objstore_namespace.mirror import run
-from objstore_namespace.models import Mirror
+from objstore_core.base.errors import InvalidBucketState, StoreError
+from objstore_core.jobs.catalogue import MIRROR
+from objstore_core.jobs.step import NotYet, Step
+from objstore_features.namespace.mirror import run
+from objstore_features.namespace.models import Mirror
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

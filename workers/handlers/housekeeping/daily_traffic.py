@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from activity import daily
-from jobs.catalogue import DAILY_TRAFFIC
-from jobs.step import Step
+from objstore_core.jobs.catalogue import DAILY_TRAFFIC
+from objstore_core.jobs.step import Step
+from objstore_features.activity import daily
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

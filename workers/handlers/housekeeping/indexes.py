@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import INDEXES
-from jobs.step import NotYet, Step
 from objects.maintenance.indexes import build_concurrently, missing
+from objstore_core.jobs.catalogue import INDEXES
+from objstore_core.jobs.step import NotYet, Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from core.config import config
-from jobs.catalogue import PARTITIONS
-from jobs.partitions import BY_DAY, drop, prepare
-from jobs.step import Step
+from objstore_core.base.config import config
+from objstore_core.jobs.catalogue import PARTITIONS
+from objstore_core.jobs.partitions import BY_DAY, drop, prepare
+from objstore_core.jobs.step import Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Any
 
-from activity import capacity, traffic
-from jobs.catalogue import SURVEY
-from jobs.step import Step
+from objstore_core.jobs.catalogue import SURVEY
+from objstore_core.jobs.step import Step
+from objstore_features.activity import capacity, traffic
 from storage_nodes.cluster.survey import measure
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
-from core import clock
-from jobs.catalogue import SWEEP_SESSIONS
-from jobs.step import Step
-from objstore_namespace import membership
-from tenants.iam.models import IamSession
+from objstore_core.base import clock
+from objstore_core.jobs.catalogue import SWEEP_SESSIONS
+from objstore_core.jobs.step import Step
+from objstore_core.tenants.iam.models import IamSession
+from objstore_features.namespace import membership
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -7,13 +7,13 @@ import logging
 from collections.abc import Iterator
 from typing import Any
 
-from core.errors import (
+from objstore_core.base.errors import (
     StoreError,
 )
-from core.observability import metrics
-from jobs.catalogue import ANTI_ENTROPY
-from jobs.step import Step
-from objstore_django import statements
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import ANTI_ENTROPY
+from objstore_core.jobs.step import Step
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.layouts import AT_REST

@@ -18,12 +18,12 @@ from dataclasses import dataclass, replace
 from typing import Any
 from uuid import UUID
 
-from core.config import config
-from core.errors import NotEnoughShards, StoreError
-from core.failpoints import declare
-from core.wording import counted
-from jobs.catalogue import REPAIR
-from jobs.step import NotYet, Step
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotEnoughShards, StoreError
+from objstore_core.base.failpoints import declare
+from objstore_core.base.wording import counted
+from objstore_core.jobs.catalogue import REPAIR
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.cluster import placement
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_file import ShardHeader

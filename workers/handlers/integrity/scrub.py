@@ -12,15 +12,15 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from core.config import config
-from core.errors import (
+from objects.services.tiers import upkeep
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     StoreError,
 )
-from core.observability import metrics
-from jobs.catalogue import SCRUB
-from jobs.step import Step
-from objects.services.tiers import upkeep
-from objstore_django import statements
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import SCRUB
+from objstore_core.jobs.step import Step
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
 from storage_nodes.formats.shard_name import ShardName

@@ -23,19 +23,19 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from core import clock
-from core.errors import QuorumNotMet
-from core.failpoints import declare
-from jobs import journal_placement
-from jobs.catalogue import JOURNAL
-from jobs.enqueue import enqueue
-from jobs.step import NotYet, Step
-from journal import feed
-from journal import files as journal_files
-from journal import queries as rows
-from journal.files import COPIES, Writing, new_attempt
-from journal.format import Encoder, JournalHeader, Place
+from objstore_core.base import clock
+from objstore_core.base.errors import QuorumNotMet
+from objstore_core.base.failpoints import declare
+from objstore_core.jobs import journal_placement
+from objstore_core.jobs.catalogue import JOURNAL
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.formats.shard_name import JournalName, Kind
+from storage_nodes.journal import feed
+from storage_nodes.journal import files as journal_files
+from storage_nodes.journal import queries as rows
+from storage_nodes.journal.files import COPIES, Writing, new_attempt
+from storage_nodes.journal.format import Encoder, JournalHeader, Place
 from workers.handlers.journaling.journal_copies import Spreader, placements
 from workers.helpers.storage import Storage, run, start, storage
 from workers.runtime import stopping

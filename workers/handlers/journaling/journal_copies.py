@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from jobs.journal_placement import Placement
-from journal import files
-from journal.files import COPIES
-from journal.queries import State
+from objstore_core.jobs.journal_placement import Placement
 from storage_nodes.cluster import placement
 from storage_nodes.cluster.placement import Candidate, Spread
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import files
+from storage_nodes.journal.files import COPIES
+from storage_nodes.journal.queries import State
 from workers.helpers.storage import Storage
 
 

@@ -12,13 +12,13 @@ from typing import Any
 from celery.signals import worker_ready, worker_shutdown
 from django.db import Error, connection
 
-from core.errors import QuorumNotMet, StoreError
-from jobs.catalogue import JOURNAL
-from jobs.step import NotYet
-from journal import files
-from journal import queries as rows
-from journal.format import Place
-from objstore_django import statements
+from objstore_core.base.errors import QuorumNotMet, StoreError
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import JOURNAL
+from objstore_core.jobs.step import NotYet
+from storage_nodes.journal import files
+from storage_nodes.journal import queries as rows
+from storage_nodes.journal.format import Place
 from workers.handlers.journaling import journal
 from workers.helpers.storage import Storage, run, storage
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
 
-from jobs.catalogue import DELIVER
-from jobs.step import NotYet, Step
-from objstore_events import dispatch, targets
-from objstore_events.models import EventTarget
-from objstore_events.senders import SendFailed
+from objstore_core.jobs.catalogue import DELIVER
+from objstore_core.jobs.step import NotYet, Step
+from objstore_features.events import dispatch, targets
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import SendFailed
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import DELIVER, EVENTS
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, Job
-from jobs.step import Step
-from objstore_events import checkpoint, delivery, fan_out
-from objstore_events.models import EventTarget
+from objstore_core.jobs.catalogue import DELIVER, EVENTS
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, Job
+from objstore_core.jobs.step import Step
+from objstore_features.events import checkpoint, delivery, fan_out
+from objstore_features.events.models import EventTarget
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -16,14 +16,14 @@ from django.db.models import Q
 from buckets import default_policy as service
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core import clock
-from core.errors import NoSuchBucket
-from jobs.catalogue import DEFAULT_POLICY, REENCODE
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, Job
-from jobs.step import Step
 from objects.models import Upload
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import NoSuchBucket
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import DEFAULT_POLICY, REENCODE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, Job
+from objstore_core.jobs.step import Step
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import in_group, place
 from storage_nodes.cluster.policy_choice import protection

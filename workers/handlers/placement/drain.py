@@ -3,19 +3,19 @@
 from collections.abc import Iterator
 from typing import Any
 
-from core import clock
-from core.config import config
-from core.errors import (
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     StoreError,
 )
-from core.wording import counted
-from jobs.catalogue import DRAIN, JOURNAL
-from jobs.enqueue import enqueue
-from jobs.step import NotYet, Step
-from journal import files as journal_files
+from objstore_core.base.wording import counted
+from objstore_core.jobs.catalogue import DRAIN, JOURNAL
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.cluster.balance import Planner
 from storage_nodes.cluster.draining import ON_DRIVE
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import files as journal_files
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.layouts import AT_REST
 from storage_nodes.models import Drive

@@ -6,11 +6,11 @@ compare-and-set. The old file stays readable for the grace period. A crash leave
 
 import logging
 
-from core.config import config
-from core.errors import (
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
     StoreError,
 )
-from core.observability import metrics
+from objstore_core.base.observability import metrics
 from storage_nodes.cluster.balance import Move
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import layouts, rebuild

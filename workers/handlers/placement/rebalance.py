@@ -10,12 +10,12 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from core import clock
-from core.config import config
-from jobs.catalogue import LONGEST_WAIT_S, REBALANCE
-from jobs.enqueue import enqueue
-from jobs.step import NotYet, Step
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import LONGEST_WAIT_S, REBALANCE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.cluster import balance, draining
 from storage_nodes.cluster.balance import Load, Planner
 from storage_nodes.maintenance import layouts

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
 
-from jobs.catalogue import IMPORT
-from jobs.step import Step
-from objstore_namespace.importing import SERVICES
-from replication.importing.run import Importer
-from replication.models import Import
-from replication.remote_client import RemoteClient
+from objstore_core.jobs.catalogue import IMPORT
+from objstore_core.jobs.step import Step
+from objstore_features.importing.run import Importer
+from objstore_features.namespace.importing import SERVICES
+from objstore_features.replication.models import Import
+from objstore_features.replication.peers.remote_client import RemoteClient
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

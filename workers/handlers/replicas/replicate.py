@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
 
-from jobs.catalogue import REPLICATE
-from jobs.step import NotYet, Step
-from replication import admission, sender
-from replication.errors import Unavailable, reason_of
-from replication.models import Link
-from replication.principal import Principal
+from objstore_core.jobs.catalogue import REPLICATE
+from objstore_core.jobs.step import NotYet, Step
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Unavailable, reason_of
+from objstore_features.replication.models import Link
+from objstore_features.replication.sending import admission, sender
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

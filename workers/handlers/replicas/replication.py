@@ -7,12 +7,13 @@ from typing import Any
 
 from django.db.models import Exists, OuterRef
 
-from jobs.catalogue import REPLICATE, REPLICATION, REPLICATION_RESYNC, Family
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, Job
-from jobs.step import Step
-from replication import backlog, ordering
-from replication.models import Link, Resync, Transfer
+from objstore_core.jobs.catalogue import REPLICATE, REPLICATION, REPLICATION_RESYNC, Family
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, Job
+from objstore_core.jobs.step import Step
+from objstore_features.replication.models import Link, Resync, Transfer
+from objstore_features.replication.sending import ordering
+from objstore_features.replication.transfers import backlog
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

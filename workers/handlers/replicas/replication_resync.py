@@ -7,10 +7,10 @@ from typing import Any
 from uuid import UUID
 
 from buckets.models import Bucket
-from jobs.catalogue import REPLICATION_RESYNC
-from jobs.step import Step
-from replication import resync
-from replication.models import Resync
+from objstore_core.jobs.catalogue import REPLICATION_RESYNC
+from objstore_core.jobs.step import Step
+from objstore_features.replication.models import Resync
+from objstore_features.replication.transfers import resync
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -6,17 +6,18 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
-from core import clock
-from core.errors import AccessDenied
-from jobs.catalogue import REPLICATION_VERIFY
-from jobs.step import GiveUp, NotYet, Step
-from replication import admission, backlog, sender
-from replication.compare import Comparison
-from replication.errors import Refused, Unavailable, reason_of
-from replication.inventory import Report
-from replication.models import Link, Resync
-from replication.principal import Principal
-from tenants.delegation import Delegation
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied
+from objstore_core.jobs.catalogue import REPLICATION_VERIFY
+from objstore_core.jobs.step import GiveUp, NotYet, Step
+from objstore_core.tenants.delegation import Delegation
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.errors import Refused, Unavailable, reason_of
+from objstore_features.replication.formats.inventory import Report
+from objstore_features.replication.models import Link, Resync
+from objstore_features.replication.sending import admission, sender
+from objstore_features.replication.sending.compare import Comparison
+from objstore_features.replication.transfers import backlog
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -15,16 +15,16 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from core import clock
-from core.config import config
-from core.errors import StoreError
-from core.failpoints import declare
-from jobs import control
-from jobs.catalogue import COLLECT, ENCODE, REPAIR
-from jobs.enqueue import enqueue
-from jobs.step import NotYet, Step
 from objects.maintenance import rewrite
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import StoreError
+from objstore_core.base.failpoints import declare
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import COLLECT, ENCODE, REPAIR
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans, retired
 from storage_nodes.maintenance.layouts import SegmentRow

@@ -12,16 +12,16 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 from uuid import UUID
 
-from core import clock
-from core.config import config
-from core.errors import LeaseLost, NotEnoughShards, ShardCorrupt, StoreError
-from core.names import new_id
-from jobs import control
-from jobs.catalogue import COMPACT, REPAIR
-from jobs.enqueue import enqueue
-from jobs.step import Step
 from objects.maintenance import rewrite
 from objects.maintenance.rewrite import Sparse
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import LeaseLost, NotEnoughShards, ShardCorrupt, StoreError
+from objstore_core.base.names import new_id
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import COMPACT, REPAIR
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import Step
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import coded_space, copies, layouts
 from storage_nodes.maintenance.gather import Gathering

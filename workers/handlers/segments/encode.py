@@ -12,15 +12,15 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from core import clock
-from core.config import config
-from core.errors import NotEnoughShards
-from core.failpoints import declare
-from core.names import new_id
-from jobs.catalogue import ENCODE, REPAIR
-from jobs.enqueue import enqueue
-from jobs.step import NotYet, Step
 from objects.maintenance import rewrite
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotEnoughShards
+from objstore_core.base.failpoints import declare
+from objstore_core.base.names import new_id
+from objstore_core.jobs.catalogue import ENCODE, REPAIR
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import copies, encoder, layouts
 from storage_nodes.maintenance.copies import Copies, Space

@@ -10,16 +10,16 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from core.config import config
-from core.errors import (
-    StoreError,
-)
-from core.wording import counted
-from jobs.catalogue import RECLAIM
-from jobs.step import NotYet, Step
 from objects.maintenance import rewrite
 from objects.tiers import copies
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
+    StoreError,
+)
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import RECLAIM
+from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
 from workers.handlers.segments import collect, compact, encode

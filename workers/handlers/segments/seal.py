@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from core.failpoints import declare
-from jobs.catalogue import SEAL
-from jobs.step import Step
+from objstore_core.base.failpoints import declare
+from objstore_core.jobs.catalogue import SEAL
+from objstore_core.jobs.step import Step
 from storage_nodes.maintenance import layouts
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

@@ -9,11 +9,11 @@ from uuid import UUID
 
 from buckets.models import AccessLevel, Bucket
 from buckets.values import BucketView
-from jobs.catalogue import ACCESS_SCAN
-from jobs.step import Step
 from objects import blocking
 from objects.models import AccessSummary
 from objects.services.tiers.access import report, scan
+from objstore_core.jobs.catalogue import ACCESS_SCAN
+from objstore_core.jobs.step import Step
 from workers.helpers import moving
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

@@ -11,11 +11,11 @@ from typing import Any
 from uuid import UUID
 
 from buckets.models import StorageClass
-from jobs.catalogue import COLLECT_REMOTE
-from jobs.step import Step
 from objects.models import RemoteCopy
 from objects.tiers import copies, transfers
 from objects.tiers.registered import open_tier, remote_names
+from objstore_core.jobs.catalogue import COLLECT_REMOTE
+from objstore_core.jobs.step import Step
 from workers.helpers import lanes
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
-from jobs.catalogue import PROMOTE
-from jobs.step import Step
 from objects import blocking
 from objects.services.tiers.access import promotion
+from objstore_core.jobs.catalogue import PROMOTE
+from objstore_core.jobs.step import Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -8,9 +8,9 @@ from typing import Any
 from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.models import Bucket
 from buckets.values import BucketView
-from jobs.catalogue import REENCODE
-from jobs.step import Step
 from objects.services.tiers import moves
+from objstore_core.jobs.catalogue import REENCODE
+from objstore_core.jobs.step import Step
 from workers.helpers import moving
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from jobs.catalogue import RESTORE
-from jobs.step import Step
 from objects.maintenance.indexes import RESTORING
 from objects.services.tiers import moves
 from objects.tiers import transfers
+from objstore_core.jobs.catalogue import RESTORE
+from objstore_core.jobs.step import Step
 from workers.helpers import lanes, moving
 from workers.runtime.context import Context
 from workers.runtime.registry import handles

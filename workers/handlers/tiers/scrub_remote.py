@@ -12,14 +12,14 @@ from uuid import UUID
 
 from django.db.models import QuerySet, Sum
 
-from core.config import config
-from jobs.catalogue import SCRUB_REMOTE
-from jobs.step import Step
 from objects import blocking
 from objects.models import RemoteCopy
 from objects.services.tiers import upkeep
 from objects.tiers import copies
 from objects.tiers.registered import checked_tier, remote_names
+from objstore_core.base.config import config
+from objstore_core.jobs.catalogue import SCRUB_REMOTE
+from objstore_core.jobs.step import Step
 from workers.helpers import lanes
 from workers.runtime.context import Context
 from workers.runtime.pacing import RateLimit

@@ -10,14 +10,14 @@ from functools import partial
 from typing import Any
 
 from buckets.models import StorageClass
-from jobs.catalogue import TRANSITION
-from jobs.step import Step
 from objects import blocking
 from objects.maintenance.indexes import MOVING
 from objects.models import RemoteCopy
 from objects.services.tiers import control, moves, upkeep
 from objects.tiers import transfers
 from objects.tiers.registered import remote_names
+from objstore_core.jobs.catalogue import TRANSITION
+from objstore_core.jobs.step import Step
 from workers.helpers import lanes, moving
 from workers.helpers.moving import LOCAL
 from workers.runtime.context import Context

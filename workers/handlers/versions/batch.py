@@ -9,14 +9,14 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any
 
-from core.errors import StoreError
-from core.request_context import RequestContext, acting_as
-from jobs.catalogue import BATCH
-from jobs.step import GiveUp, Step
 from objects import blocking
 from objects.services.batches import batch_prefix, emptying
 from objects.services.batches.batch import Result
 from objects.services.batches.batch_jobs import Tally, parse_detail
+from objstore_core.base.errors import StoreError
+from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.jobs.catalogue import BATCH
+from objstore_core.jobs.step import GiveUp, Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

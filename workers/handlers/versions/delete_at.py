@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import DELETE_AT
-from jobs.step import NotYet, Step
 from objects.maintenance import indexes
 from objects.services.lifecycle.delete_at import START, expire_page
+from objstore_core.jobs.catalogue import DELETE_AT
+from objstore_core.jobs.step import NotYet, Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -10,16 +10,16 @@ from django.db.models import CharField
 from django.db.models.functions import Cast
 
 from buckets import control
-from core import clock
-from core.errors import StoreError
-from core.observability import metrics
-from jobs.catalogue import INVENTORY
-from jobs.enqueue import enqueue
-from jobs.models import FAILED, Job
-from jobs.step import NotYet, Step
-from objstore_inventory import schedule
-from objstore_inventory.models import InventoryReport
-from objstore_inventory.run import Progress, Run
+from objstore_core.base import clock
+from objstore_core.base.errors import StoreError
+from objstore_core.base.observability import metrics
+from objstore_core.jobs.catalogue import INVENTORY
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import FAILED, Job
+from objstore_core.jobs.step import NotYet, Step
+from objstore_features.inventory import schedule
+from objstore_features.inventory.models import InventoryReport
+from objstore_features.inventory.run import Progress, Run
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -12,15 +12,15 @@ from django.db.models import QuerySet
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core import clock
-from core.errors import StaleRevision
-from jobs.catalogue import LIFECYCLE
-from jobs.step import NotYet, Step
 from objects.maintenance import indexes
 from objects.services.lifecycle.actions import Action, plan
 from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.selection import Position, counts, pages
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import StaleRevision
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import LIFECYCLE
+from objstore_core.jobs.step import NotYet, Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

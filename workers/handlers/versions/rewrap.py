@@ -9,7 +9,13 @@ from contextlib import ExitStack
 from typing import Any
 from uuid import UUID
 
-from core.errors import (
+from objects import blocking
+from objects.encryption import data_keys
+from objects.engine.amending import amend
+from objects.metadata.found import Question
+from objects.store import Store
+from objects.values import wire
+from objstore_core.base.errors import (
     KMSDisabledException,
     NoSuchBucket,
     NoSuchKey,
@@ -17,18 +23,12 @@ from core.errors import (
     OperationAborted,
     StoreError,
 )
-from jobs.catalogue import REWRAP
-from jobs.step import NotYet, Step
-from kms import control
-from kms.models import KmsKey
-from kms.providers.base import LOCAL, PROVIDERS
-from objects import blocking
-from objects.encryption import data_keys
-from objects.engine.amending import amend
-from objects.metadata.found import Question
-from objects.store import Store
-from objects.values import wire
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import REWRAP
+from objstore_core.jobs.step import NotYet, Step
+from objstore_core.kms import control
+from objstore_core.kms.models import KmsKey
+from objstore_core.kms.providers.base import LOCAL, PROVIDERS
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

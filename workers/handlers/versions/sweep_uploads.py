@@ -13,12 +13,12 @@ from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
-from core.config import config
-from core.failpoints import declare
-from jobs import queries
-from jobs.catalogue import SWEEP_UPLOADS
-from jobs.step import Step
 from objects.maintenance import stale_uploads
+from objstore_core.base.config import config
+from objstore_core.base.failpoints import declare
+from objstore_core.jobs import queries
+from objstore_core.jobs.catalogue import SWEEP_UPLOADS
+from objstore_core.jobs.step import Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

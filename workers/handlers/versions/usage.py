@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from jobs.catalogue import USAGE
-from jobs.step import Step
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import USAGE
+from objstore_core.jobs.step import Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 

@@ -20,17 +20,17 @@ from buckets.access_levels import (
     levels_from,
 )
 from buckets.models import AccessLevel, StorageClass
-from core.errors import InvalidArgument, InvalidRequest, NoSuchEntity
-from core.version import ACCESS_LEVELS
-from core.wording import counted
-from jobs.catalogue import ACCESS_SCAN
-from jobs.enqueue import enqueue
 from objects.services.tiers.control import invalidate_buckets
 from objects.tiers.registered import remote_names
-from objstore_django import statements
+from objstore_core.base.errors import InvalidArgument, InvalidRequest, NoSuchEntity
+from objstore_core.base.version import ACCESS_LEVELS
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import ACCESS_SCAN
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.tenants import audit
 from storage_nodes.cluster import default_policy, groups, upgrades
 from storage_nodes.policy import StoragePolicy, policy
-from tenants import audit
 
 MAX_DAYS = 3650
 _PLACES = ("storage_policy", "drive_group", "tier")

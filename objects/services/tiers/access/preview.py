@@ -10,12 +10,12 @@ from buckets.access_levels import LEVELS, Levels
 from buckets.configuration.intelligent_tiering import ArchiveRules
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core import clock
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.services import buckets
 from objects.services.tiers.access import scan
 from objects.store import Store
+from objstore_core.base import clock
 
 MAX_SECONDS = 10.0
 MAX_IN_DAYS = 3650

@@ -12,8 +12,6 @@ from django.db.models import F, Sum
 from buckets.access_levels import ARCHIVE_TIERS, FREQUENT, INTELLIGENT_TIERING, LEVELS
 from buckets.models import Bucket
 from buckets.values import BucketView
-from core.config import config
-from core.observability import metrics
 from objects.models import AccessSummary, ObjectAccess, Version
 from objects.services.tiers import moves
 from objects.services.tiers.access import queueing
@@ -21,7 +19,9 @@ from objects.services.tiers.access.queueing import VersionName
 from objects.store import Store
 from objects.values import read_days
 from objects.values.tier_state import Tiering
-from objstore_django import statements
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
 from storage_nodes.models import Drive
 from storage_nodes.policy import DEFAULT_GROUP, policy
 

@@ -9,12 +9,12 @@ from uuid import UUID
 
 from buckets.access_levels import LEVELS
 from buckets.models import AccessLevel
-from core import clock
-from core.observability import metrics
 from objects.models import AccessSummary
 from objects.services.tiers.access.scan import Entry
 from objects.values import read_days
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
 
 # Each band starts at this many days unread, and ends where the next starts.
 BANDS = (0, 7, 30, 90, 180, 365)

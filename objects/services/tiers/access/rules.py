@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 from buckets.configuration.intelligent_tiering import ArchiveRule, ArchiveRules
 from buckets.values import BucketView
-from core.errors import NoSuchConfiguration
 from objects.access import authorization
 from objects.access.requester import Requester
 from objects.engine import bucket_changes
 from objects.services import buckets
 from objects.store import Store
+from objstore_core.base.errors import NoSuchConfiguration
 
 
 async def listing(store: Store, who: Requester, name: str) -> Sequence[ArchiveRule]:

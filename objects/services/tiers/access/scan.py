@@ -21,7 +21,7 @@ from objects.store import Store
 from objects.tiers import last_read
 from objects.values import read_days
 from objects.values.tier_state import Tiering
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 
 PAGE_VERSIONS = 1000
 # The state, day, key and rank of the last version that was read, as JSON values.

@@ -9,19 +9,19 @@ from django.http import HttpResponse
 
 from buckets.configuration.access import OWNERSHIPS
 from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY
-from core.errors import (
-    AccessDenied,
-    InvalidArgument,
-)
-from dashboard.form_fields import refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.form_fields import refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import RulesPage, SettingsForm
+from objstore_api.dashboard.pages.buckets.fields import (
     choices,
     flag,
 )
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidArgument,
+)
 
 GROUPS = {
     ALL_USERS: "Everyone (public)",

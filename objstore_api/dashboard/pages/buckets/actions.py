@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from dashboard.pages.buckets.base import BucketPage, folder_of
 from objects.services.presign import endpoint_for
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.base import BucketPage, folder_of
+from objstore_api.rest.configuration import Json
 
 
 def permissions(view: BucketPage, key: str, version: str | None = None) -> dict[str, bool]:

@@ -11,16 +11,16 @@ from django.urls import reverse
 from django.utils.http import urlencode
 
 from buckets.models import Bucket
-from core.errors import (
+from objstore_api.dashboard.tabs import Tab, tab_rows
+from objstore_api.dashboard.views import PageView
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import (
     AccessDenied,
     AccountProblem,
     InvalidArgument,
 )
-from core.names import is_bucket_name
-from dashboard.tabs import Tab, tab_rows
-from dashboard.views import PageView
-from rest.configuration import Json
-from tenants.models import Role
+from objstore_core.base.names import is_bucket_name
+from objstore_core.tenants.models import Role
 
 # The label of each page, and the actions of which a user needs one to see its tab.
 TAB_GROUPS = {

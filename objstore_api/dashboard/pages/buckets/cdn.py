@@ -8,16 +8,16 @@ from typing import Any
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import InvalidArgument, NoSuchConfiguration
-from dashboard.form_fields import refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
-from dashboard.pages.buckets.fields import choices
-from dashboard.router import page
-from objstore_cdn import registry
-from objstore_cdn.origin import MAX_TTL_S
-from objstore_cdn.service import DEFAULT_TTL_S
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import SettingsForm, SettingsPage
+from objstore_api.dashboard.pages.buckets.fields import choices
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import InvalidArgument, NoSuchConfiguration
+from objstore_features.cdn import registry
+from objstore_features.cdn.origin import MAX_TTL_S
+from objstore_features.cdn.service import DEFAULT_TTL_S
 
 _PURGE_FIELDS = {"key": "keys", "prefix": "prefixes"}
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from core.errors import AccessDenied
-from dashboard.pages.buckets.folders import find_object, objects_below
-from rest.configuration import Json
-from rest.in_process import Api
+from objstore_api.dashboard.pages.buckets.folders import find_object, objects_below
+from objstore_api.rest.configuration import Json
+from objstore_api.rest.in_process import Api
+from objstore_core.base.errors import AccessDenied
 
 MAX_COMPARED_OBJECTS = 20_000
 

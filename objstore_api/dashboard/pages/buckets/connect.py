@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from django.http import HttpRequest, HttpResponse
 
-from core.names import check_bucket_name
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.router import page
 from objects.services.client_settings import ClientSettings
 from objects.services.presign import endpoint_for
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.router import page
+from objstore_core.base.names import check_bucket_name
 
 
 @page("buckets/<str:bucket>/connect/", "bucket_connect")

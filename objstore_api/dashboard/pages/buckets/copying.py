@@ -10,18 +10,18 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import AccessDenied, InvalidArgument
-from core.names import check_bucket_name, check_key
-from core.wording import counted
-from dashboard.pages.buckets.base import folder_of
-from dashboard.pages.buckets.conflicts import Conflicts, Transfer, find_conflicts
-from dashboard.pages.buckets.fields import choices, exact_text, folder_path
-from dashboard.pages.buckets.selection import SelectionPage, fingerprint
-from dashboard.router import page
-from dashboard.views import errors_into
 from objects.values.swift_headers import ETAG_SUFFIX
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.base import folder_of
+from objstore_api.dashboard.pages.buckets.conflicts import Conflicts, Transfer, find_conflicts
+from objstore_api.dashboard.pages.buckets.fields import choices, exact_text, folder_path
+from objstore_api.dashboard.pages.buckets.selection import SelectionPage, fingerprint
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.base.names import check_bucket_name, check_key
+from objstore_core.base.wording import counted
 
 SHOWN_CONFLICTS = 20
 

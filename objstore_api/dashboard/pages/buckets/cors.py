@@ -7,15 +7,15 @@ from collections.abc import Sequence
 from django import forms
 
 from buckets.configuration.cors import METHODS
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.pages.buckets.editing import RulesPage, SettingsForm
+from objstore_api.dashboard.pages.buckets.fields import (
     LinesField,
     choices,
     exact_text,
     number,
 )
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
 
 
 class CorsForm(SettingsForm):

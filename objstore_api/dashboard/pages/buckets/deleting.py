@@ -8,12 +8,16 @@ from urllib.parse import quote
 
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import AccessDenied, InvalidArgument, PreconditionFailed
-from dashboard.pages.buckets.folders import find_object, objects_below, pages
-from dashboard.pages.buckets.selection import UNDO_SESSION_KEY, SelectionPage, fingerprint
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.folders import find_object, objects_below, pages
+from objstore_api.dashboard.pages.buckets.selection import (
+    UNDO_SESSION_KEY,
+    SelectionPage,
+    fingerprint,
+)
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, InvalidArgument, PreconditionFailed
 
 MAX_COUNTED_OBJECTS = 20_000
 

@@ -10,29 +10,29 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
-from core.errors import (
+from objects.values.conditions import parse_http_date
+from objects.values.lock_state import Lock
+from objstore_api.dashboard.middleware import FRAMING_POLICY
+from objstore_api.dashboard.pages.buckets.actions import addresses, permissions
+from objstore_api.dashboard.pages.buckets.base import BucketPage, folder_of
+from objstore_api.dashboard.pages.buckets.downloads import MEDIA, media_type, read_body
+from objstore_api.dashboard.pages.buckets.fields import (
+    TagsField,
+)
+from objstore_api.dashboard.pages.buckets.object_lock import RetentionForm
+from objstore_api.dashboard.pages.buckets.previews import MAX_JSON_BYTES, PDF, format_json
+from objstore_api.dashboard.pages.buckets.tables import query_form
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import describe_error, errors_into
+from objstore_api.rest.configuration import Json
+from objstore_api.rest.fields import HeaderValue
+from objstore_core.base.errors import (
     InvalidObjectState,
     InvalidRequest,
     NoSuchKey,
     StoreError,
 )
-from dashboard.middleware import FRAMING_POLICY
-from dashboard.pages.buckets.actions import addresses, permissions
-from dashboard.pages.buckets.base import BucketPage, folder_of
-from dashboard.pages.buckets.downloads import MEDIA, media_type, read_body
-from dashboard.pages.buckets.fields import (
-    TagsField,
-)
-from dashboard.pages.buckets.object_lock import RetentionForm
-from dashboard.pages.buckets.previews import MAX_JSON_BYTES, PDF, format_json
-from dashboard.pages.buckets.tables import query_form
-from dashboard.router import page
-from dashboard.views import describe_error, errors_into
-from objects.values.conditions import parse_http_date
-from objects.values.lock_state import Lock
-from objstore_cdn.models import Attachment
-from rest.configuration import Json
-from rest.fields import HeaderValue
+from objstore_features.cdn.models import Attachment
 
 TEXT_BYTES = 64 << 10
 IMAGE_BYTES = 32 << 20

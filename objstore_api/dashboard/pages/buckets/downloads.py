@@ -15,7 +15,13 @@ from django.http.response import HttpResponseBase
 from django.utils import timezone
 from django.utils.http import content_disposition_header
 
-from core.errors import (
+from objstore_api.dashboard.pages.buckets.base import BucketPage, folder_of
+from objstore_api.dashboard.pages.buckets.folders import objects_below
+from objstore_api.dashboard.pages.buckets.selection import SelectionPage
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_api.rest.transfers import Download
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidArgument,
     InvalidObjectState,
@@ -23,14 +29,8 @@ from core.errors import (
     KMSDisabledException,
     NoSuchKey,
 )
-from core.io import bridge
-from core.names import check_key
-from dashboard.pages.buckets.base import BucketPage, folder_of
-from dashboard.pages.buckets.folders import objects_below
-from dashboard.pages.buckets.selection import SelectionPage
-from dashboard.router import page
-from rest.configuration import Json
-from rest.transfers import Download
+from objstore_core.base.io import bridge
+from objstore_core.base.names import check_key
 
 MAX_ZIP_OBJECTS = 50_000
 BINARY = "application/octet-stream"

@@ -10,16 +10,16 @@ from typing import ClassVar
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import (
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.templatetags.ui import size
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import (
     AccessDenied,
     InvalidArgument,
     NoSuchConfiguration,
     PreconditionFailed,
 )
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.templatetags.ui import size
-from dashboard.views import errors_into
-from rest.configuration import Json
 
 CONFLICT = "These settings were changed after you opened them. Open the tab again."
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import AccessDenied
-from dashboard.form_fields import require_typed
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.fields import flag
-from dashboard.router import page
-from dashboard.views import errors_into
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import require_typed
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.fields import flag
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import AccessDenied
 
 _COUNTS = ("objects", "noncurrent_versions", "delete_markers", "open_uploads")
 

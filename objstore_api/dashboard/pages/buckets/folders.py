@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from core import clock
-from core.errors import InvalidArgument
-from rest.configuration import Json
-from rest.in_process import Api
-from rest.pagination import MAX_LIMIT, decode_cursor, encode_cursor
+from objstore_api.rest.configuration import Json
+from objstore_api.rest.in_process import Api
+from objstore_api.rest.pagination import MAX_LIMIT, decode_cursor, encode_cursor
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument
 
 COLUMNS = {"name": "Name", "size": "Size", "modified": "Modified"}
 MAX_SORTED_ENTRIES = 50_000

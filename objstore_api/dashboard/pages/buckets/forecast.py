@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from core.errors import AccessDenied, AccountProblem
-from dashboard.pages.buckets.base import BucketPage
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import AccessDenied, AccountProblem
 
 _EFFECTS = {
     "expire": "Delete objects",

@@ -12,26 +12,26 @@ from django.urls import reverse
 
 from buckets.configuration.bucket import BucketConfiguration
 from buckets.models import Bucket, NamespaceEntry
-from core import namespace
-from core.config import config
-from core.errors import (
-    AccessDenied,
-    InvalidArgument,
-)
-from core.names import is_bucket_name
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.fields import (
+from objects import blocking
+from objects.services.reports import usage
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.fields import (
     choices,
     flag,
 )
-from dashboard.router import page
-from dashboard.views import PageView, errors_into
-from objects import blocking
-from objects.services.reports import usage
-from objstore_namespace import membership, remote_objects
-from objstore_namespace.membership import Membership
-from rest.configuration import Json
-from tenants.models import Role
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import PageView, errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base import namespace
+from objstore_core.base.config import config
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidArgument,
+)
+from objstore_core.base.names import is_bucket_name
+from objstore_core.tenants.models import Role
+from objstore_features.namespace import membership, remote_objects
+from objstore_features.namespace.membership import Membership
 
 NAME_RULE = (
     "Use 3 to 63 lower-case letters, digits, dots and hyphens, with a letter or digit at each end."

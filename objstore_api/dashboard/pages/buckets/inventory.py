@@ -11,15 +11,15 @@ from django import forms
 from django.template.defaultfilters import pluralize
 
 from buckets.configuration.encryption import SSE_KMS
-from core.errors import AccessDenied
-from dashboard.form_fields import SuggestingInput, refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
-from dashboard.pages.buckets.fields import choices, exact_text, flag
-from dashboard.router import page
-from kms import control as kms
-from objstore_inventory import configuration
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import SuggestingInput, refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from objstore_api.dashboard.pages.buckets.fields import choices, exact_text, flag
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import AccessDenied
+from objstore_core.kms import control as kms
+from objstore_features.inventory import configuration
 
 
 class ReportForm(SettingsForm):

@@ -9,14 +9,15 @@ from django import forms
 
 from buckets import control
 from buckets.storage_classes import STANDARD
-from core.errors import (
-    InvalidArgument,
+from objstore_api.dashboard.form_fields import SizeField, refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import (
+    RulesPage,
+    SettingsForm,
+    digest_of,
+    scope_of,
 )
-from core.wording import counted
-from dashboard.form_fields import SizeField, refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, digest_of, scope_of
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.pages.buckets.fields import (
     TagsField,
     choices,
     date_field,
@@ -24,9 +25,13 @@ from dashboard.pages.buckets.fields import (
     flag,
     number,
 )
-from dashboard.pages.buckets.forecast import forecast
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.forecast import forecast
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import (
+    InvalidArgument,
+)
+from objstore_core.base.wording import counted
 
 _TRANSITIONS = {"transitions": "objects", "noncurrent_transitions": "old versions"}
 _ACTIONS = {

@@ -8,24 +8,24 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import (
-    InvalidArgument,
-    PreconditionFailed,
-)
-from dashboard.form_fields import SizeField
-from dashboard.pages.buckets import folders
-from dashboard.pages.buckets.actions import addresses, permissions
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.downloads import BINARY, media_type
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.form_fields import SizeField
+from objstore_api.dashboard.pages.buckets import folders
+from objstore_api.dashboard.pages.buckets.actions import addresses, permissions
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.downloads import BINARY, media_type
+from objstore_api.dashboard.pages.buckets.fields import (
     exact_text,
     folder_path,
 )
-from dashboard.pages.buckets.selection import UNDO_SESSION_KEY
-from dashboard.pages.buckets.thumbnails import has_thumbnail
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.selection import UNDO_SESSION_KEY
+from objstore_api.dashboard.pages.buckets.thumbnails import has_thumbnail
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base import clock
+from objstore_core.base.errors import (
+    InvalidArgument,
+    PreconditionFailed,
+)
 
 _ICONS = {"image": "image", "video": "film", "audio": "music", "text": "file-text"}
 _DATE = forms.DateInput({"type": "date"})

@@ -9,12 +9,12 @@ from django.http import HttpRequest, HttpResponse
 from django.template.loader import render_to_string
 from django.utils.safestring import SafeString
 
-from core.errors import PreconditionFailed
-from dashboard.pages.buckets.base import BucketPage, folder_of
-from dashboard.pages.buckets.fields import TagsWidget
-from dashboard.router import page
-from dashboard.views import errors_into
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.base import BucketPage, folder_of
+from objstore_api.dashboard.pages.buckets.fields import TagsWidget
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import PreconditionFailed
 
 # The label and an example of each header.
 _HEADERS = {

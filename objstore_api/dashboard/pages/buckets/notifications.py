@@ -9,15 +9,15 @@ from django import forms
 from django.db.models import Q
 
 from buckets.configuration.notifications import PATTERNS
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from objstore_api.dashboard.pages.buckets.fields import (
     choices,
     exact_text,
 )
-from dashboard.router import page
-from objstore_events.models import EventTarget
-from rest.configuration import Json
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_features.events.models import EventTarget
 
 
 class NotificationForm(SettingsForm):

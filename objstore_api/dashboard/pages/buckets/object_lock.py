@@ -10,15 +10,15 @@ from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
 from buckets.configuration.object_lock import COMPLIANCE
-from core.errors import AccessDenied, InvalidArgument, InvalidRequest
-from dashboard.form_fields import require_typed
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.fields import date_field, flag
-from dashboard.pages.buckets.protection import MODES
-from dashboard.router import page
-from dashboard.views import errors_into
 from objects.values.lock_state import BYPASS, future_date
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import require_typed
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.fields import date_field, flag
+from objstore_api.dashboard.pages.buckets.protection import MODES
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import AccessDenied, InvalidArgument, InvalidRequest
 
 
 class RetentionForm(forms.Form):

@@ -5,13 +5,13 @@ from __future__ import annotations
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from dashboard import policy_builder
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
-from dashboard.pages.policy_tools import render_decision, tools_context
-from dashboard.router import page
-from rest.configuration import Json
-from tenants.models import Role
+from objstore_api.dashboard import policy_builder
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import SettingsForm, SettingsPage
+from objstore_api.dashboard.pages.policy_tools import render_decision, tools_context
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.tenants.models import Role
 
 
 class PolicyForm(SettingsForm):

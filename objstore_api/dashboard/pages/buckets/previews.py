@@ -13,10 +13,10 @@ import msgspec
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 
-from core.config import config
-from core.errors import SlowDown
-from dashboard.pages.buckets.downloads import DownloadView
-from dashboard.router import page
+from objstore_api.dashboard.pages.buckets.downloads import DownloadView
+from objstore_api.dashboard.router import page
+from objstore_core.base.config import config
+from objstore_core.base.errors import SlowDown
 
 PDF = "application/pdf"
 MAX_JSON_BYTES = 1 << 20

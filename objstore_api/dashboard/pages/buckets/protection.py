@@ -8,15 +8,15 @@ from django import forms
 
 from buckets.configuration.encryption import SSE_KMS, SSE_S3
 from buckets.configuration.object_lock import COMPLIANCE, GOVERNANCE, MAX_DAYS, MAX_YEARS
-from core import clock
-from core.wording import counted
-from dashboard.form_fields import refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
-from dashboard.pages.buckets.fields import choices, flag, number
-from dashboard.router import page
-from kms import control as kms
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import SettingsForm, SettingsPage
+from objstore_api.dashboard.pages.buckets.fields import choices, flag, number
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base import clock
+from objstore_core.base.wording import counted
+from objstore_core.kms import control as kms
 
 MODES = [
     ("", "None"),

@@ -9,16 +9,16 @@ from django.http.request import split_domain_port
 
 from buckets.configuration.access_logging import DATE_SOURCES
 from buckets.configuration.website import PROTOCOLS
-from core.config import config
-from core.errors import AccessDenied
-from dashboard.access_forms import JsonField
-from dashboard.form_fields import SuggestingInput, refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
-from dashboard.pages.buckets.fields import choices, exact_text
-from dashboard.router import page
 from objects.services.presign import public_endpoint
-from rest.configuration import Json
+from objstore_api.dashboard.access_forms import JsonField
+from objstore_api.dashboard.form_fields import SuggestingInput, refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import SettingsForm, SettingsPage
+from objstore_api.dashboard.pages.buckets.fields import choices, exact_text
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.config import config
+from objstore_core.base.errors import AccessDenied
 
 RULES_HELP = 'Example: [{"prefix": "old/", "replace_prefix": "new/"}]. Empty for none.'
 

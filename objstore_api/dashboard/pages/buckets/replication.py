@@ -11,20 +11,20 @@ from django.http import HttpRequest, HttpResponse
 
 from buckets import control
 from buckets.configuration.replication import parse_destination
-from core.errors import InvalidArgument
-from dashboard.form_fields import SuggestingInput
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.form_fields import SuggestingInput
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import RulesPage, SettingsForm, scope_of
+from objstore_api.dashboard.pages.buckets.fields import (
     TagsField,
     choices,
     exact_text,
     flag,
     number,
 )
-from dashboard.router import page
-from replication.models import Remote
-from rest.configuration import Json
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import InvalidArgument
+from objstore_features.replication.models import Remote
 
 # The fields of a rule that the form does not show, and keeps.
 _KEPT = ("account", "metrics", "metrics_minutes", "replication_time", "replication_time_minutes")

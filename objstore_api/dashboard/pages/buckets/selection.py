@@ -11,14 +11,14 @@ from urllib.parse import unquote
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import (
+from objects.services.batches.batch import MAX_ITEMS
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import (
     InvalidArgument,
 )
-from core.wording import counted
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.router import page
-from objects.services.batches.batch import MAX_ITEMS
-from rest.configuration import Json
+from objstore_core.base.wording import counted
 
 UNDO_SESSION_KEY = "dashboard_undo"
 SHOWN_FAILURES = 3

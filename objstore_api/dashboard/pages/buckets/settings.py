@@ -6,19 +6,19 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 
 from buckets.models import FAST, STRICT
-from dashboard.form_fields import SuggestingInput, refuse_unused
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.editing import SettingsForm, SettingsPage
-from dashboard.pages.buckets.fields import (
+from objstore_api.dashboard.form_fields import SuggestingInput, refuse_unused
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.editing import SettingsForm, SettingsPage
+from objstore_api.dashboard.pages.buckets.fields import (
     TagsField,
     choices,
     flag,
     number,
 )
-from dashboard.pages.buckets.forecast import forecast
-from dashboard.router import page
-from objstore_namespace import membership
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.forecast import forecast
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_features.namespace import membership
 from storage_nodes.policy import OFFERED
 
 

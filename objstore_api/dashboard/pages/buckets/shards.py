@@ -6,9 +6,9 @@ from collections import Counter, defaultdict
 
 from django.http import HttpRequest, HttpResponse
 
-from dashboard.attention import shared_disk_warning
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.router import page
+from objstore_api.dashboard.attention import shared_disk_warning
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.router import page
 
 
 @page("buckets/<str:bucket>/object/shards/", "bucket_shards")

@@ -10,15 +10,15 @@ import msgspec
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import InvalidRequest
-from core.io import bridge
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.fields import choices, flag
-from dashboard.pages.buckets.previews import preview_slot
-from dashboard.router import page
-from dashboard.views import errors_into
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.fields import choices, flag
+from objstore_api.dashboard.pages.buckets.previews import preview_slot
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.views import errors_into
+from objstore_api.rest.configuration import Json
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import bridge
 
 MAX_ROWS = 200
 MAX_COLUMNS = 100

@@ -6,12 +6,12 @@ import subprocess
 
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import SlowDown, StoreError
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.pages.buckets.downloads import read_body
-from dashboard.pages.buckets.previews import preview_slot
-from dashboard.router import page
-from objstore_imports.isolation import python_command
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.pages.buckets.downloads import read_body
+from objstore_api.dashboard.pages.buckets.previews import preview_slot
+from objstore_api.dashboard.router import page
+from objstore_core.base.errors import SlowDown, StoreError
+from objstore_core.base.isolation import python_command
 
 MAX_IMAGE_BYTES = 8 << 20
 # Of a larger JPEG file, only the start is read, where cameras put a thumbnail.
@@ -55,7 +55,10 @@ class ThumbnailView(BucketPage):
             "If-Match": self.request.GET.get("etag") or head["ETag"],
         }
         finished = subprocess.run(
-            [*python_command("dashboard.thumbnailer"), *(["--embedded"] if is_large else [])],
+            [
+                *python_command("objstore_api.dashboard.thumbnailer"),
+                *(["--embedded"] if is_large else []),
+            ],
             input=read_body(self.api.send("GET", path, query=query, headers=headers)),
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,

@@ -10,11 +10,16 @@ from django import forms
 
 from buckets.access_levels import ARCHIVE, DEEP_ARCHIVE
 from buckets.configuration.intelligent_tiering import MAX_DAYS, MIN_DAYS
-from core.errors import AccessDenied
-from dashboard.pages.buckets.editing import RulesPage, SettingsForm, digest_of, scope_of
-from dashboard.pages.buckets.fields import TagsField, exact_text, flag, number
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.pages.buckets.editing import (
+    RulesPage,
+    SettingsForm,
+    digest_of,
+    scope_of,
+)
+from objstore_api.dashboard.pages.buckets.fields import TagsField, exact_text, flag, number
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import AccessDenied
 
 
 class ArchiveRuleForm(SettingsForm):

@@ -6,13 +6,13 @@ from datetime import timedelta
 
 from django.http import HttpRequest, HttpResponse
 
-from core import clock
-from core.errors import AccessDenied, InvalidArgument
-from dashboard.charts import chart_context
-from dashboard.pages.buckets.base import BucketPage
-from dashboard.router import page
-from dashboard.templatetags.ui import number, size
-from tenants.models import Role
+from objstore_api.dashboard.charts import chart_context
+from objstore_api.dashboard.pages.buckets.base import BucketPage
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.templatetags.ui import number, size
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.tenants.models import Role
 
 RANGE_DAYS = {"week": 7, "month": 30, "quarter": 90}
 

@@ -7,15 +7,15 @@ from typing import Any
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core.errors import InvalidArgument
-from core.settings import values
-from core.wording import counted
-from dashboard.pages.integrations.base import FormPage, Integration, IntegrationPage
-from dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
-from dashboard.pages.integrations.storage_form import StorageForm
-from dashboard.router import page
-from objstore_backup.settings import SCHEDULE_FIELDS, variable
-from rest.configuration import Json
+from objstore_api.dashboard.pages.integrations.base import FormPage, Integration, IntegrationPage
+from objstore_api.dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
+from objstore_api.dashboard.pages.integrations.storage_form import StorageForm
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.settings import values
+from objstore_core.base.wording import counted
+from objstore_features.backup.settings import SCHEDULE_FIELDS, variable
 
 
 class DestinationForm(StorageForm):

@@ -10,14 +10,14 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from core.errors import InvalidArgument
-from dashboard.form_fields import require_typed
-from dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
-from dashboard.router import page
-from dashboard.tabs import Tab
-from dashboard.views import PageView
-from rest.configuration import Json
-from tenants.models import Role
+from objstore_api.dashboard.form_fields import require_typed
+from objstore_api.dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
+from objstore_api.dashboard.router import page
+from objstore_api.dashboard.tabs import Tab
+from objstore_api.dashboard.views import PageView
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.models import Role
 
 # The label and least role of each tab. Its URL is named `ui:integrations_TAB`.
 _TABS = {

@@ -7,12 +7,21 @@ from typing import Any
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from dashboard.pages.integrations.base import FormPage, Integration, ListPage, RemovalPage
-from dashboard.pages.integrations.forms import IntegrationForm, SecretField, tenant_field
-from dashboard.router import page
-from objstore_cdn.clients.kinds import CLIENTS
-from objstore_cdn.credentials import SELF_HOSTED
-from rest.configuration import Json
+from objstore_api.dashboard.pages.integrations.base import (
+    FormPage,
+    Integration,
+    ListPage,
+    RemovalPage,
+)
+from objstore_api.dashboard.pages.integrations.forms import (
+    IntegrationForm,
+    SecretField,
+    tenant_field,
+)
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_features.cdn.clients.kinds import CLIENTS
+from objstore_features.cdn.credentials import SELF_HOSTED
 
 _RESOURCE_LABELS = {
     "cloudflare": "Zone id",

@@ -9,10 +9,10 @@ from typing import Any, ClassVar
 
 from django import forms
 
-from dashboard.views import EXPECTED_ERRORS
-from rest import problems
-from rest.configuration import Json
-from tenants.models import Tenant
+from objstore_api.dashboard.views import EXPECTED_ERRORS
+from objstore_api.rest import problems
+from objstore_api.rest.configuration import Json
+from objstore_core.tenants.models import Tenant
 
 KEEP_SECRET = "Leave it empty to keep the stored one."
 

@@ -7,10 +7,10 @@ from typing import Any
 
 from django import forms
 
-from dashboard.form_fields import require_typed
-from dashboard.pages.integrations.forms import tenant_choices
-from dashboard.pages.integrations.remotes import RemoteForm
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import require_typed
+from objstore_api.dashboard.pages.integrations.forms import tenant_choices
+from objstore_api.dashboard.pages.integrations.remotes import RemoteForm
+from objstore_api.rest.configuration import Json
 
 # In Base64, this leaves room for the rest of a REST request.
 MAX_FILE_BYTES = int(1.8 * 2**20)

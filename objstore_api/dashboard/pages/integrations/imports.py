@@ -11,10 +11,9 @@ from uuid import UUID
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.urls import reverse
 
-from core.errors import InvalidRequest, OperationAborted
-from dashboard.pages.integrations.base import FormPage, Integration, IntegrationPage
-from dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
-from dashboard.pages.integrations.import_forms import (
+from objstore_api.dashboard.pages.integrations.base import FormPage, Integration, IntegrationPage
+from objstore_api.dashboard.pages.integrations.forms import IntegrationForm, errors_into_fields
+from objstore_api.dashboard.pages.integrations.import_forms import (
     CutOverForm,
     NextRunForm,
     RepeatForm,
@@ -22,9 +21,10 @@ from dashboard.pages.integrations.import_forms import (
     SourceForm,
     StartForm,
 )
-from dashboard.router import page
-from replication.report_text import differs
-from rest.configuration import Json
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.errors import InvalidRequest, OperationAborted
+from objstore_features.replication.sending.report_text import differs
 
 IMPORTS = Integration(
     tab="import",

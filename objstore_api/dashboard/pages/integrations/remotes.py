@@ -4,11 +4,20 @@ from __future__ import annotations
 
 from django import forms
 
-from dashboard.form_fields import SizeField
-from dashboard.pages.integrations.base import FormPage, Integration, ListPage, RemovalPage
-from dashboard.pages.integrations.forms import IntegrationForm, SecretField, tenant_field
-from dashboard.router import page
-from rest.configuration import Json
+from objstore_api.dashboard.form_fields import SizeField
+from objstore_api.dashboard.pages.integrations.base import (
+    FormPage,
+    Integration,
+    ListPage,
+    RemovalPage,
+)
+from objstore_api.dashboard.pages.integrations.forms import (
+    IntegrationForm,
+    SecretField,
+    tenant_field,
+)
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
 
 _CONNECTION = ("endpoint", "access_key", "secret_key", "region")
 

@@ -7,8 +7,8 @@ from copy import deepcopy
 from django import forms
 from django.core.validators import RegexValidator
 
-from dashboard.pages.integrations.forms import IntegrationForm, SecretField
-from rest.configuration import Json
+from objstore_api.dashboard.pages.integrations.forms import IntegrationForm, SecretField
+from objstore_api.rest.configuration import Json
 
 _PREFIX = forms.CharField(label="Prefix", required=False, help_text="An optional folder.")
 # Each field is named after the backend's option.

@@ -5,13 +5,22 @@ from __future__ import annotations
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
-from core.wording import counted
-from dashboard.pages.integrations.base import FormPage, Integration, ListPage, RemovalPage
-from dashboard.pages.integrations.forms import IntegrationForm, SecretField, tenant_field
-from dashboard.router import page
-from objstore_events.models import EventTarget
-from objstore_events.senders import Destination
-from rest.configuration import Json
+from objstore_api.dashboard.pages.integrations.base import (
+    FormPage,
+    Integration,
+    ListPage,
+    RemovalPage,
+)
+from objstore_api.dashboard.pages.integrations.forms import (
+    IntegrationForm,
+    SecretField,
+    tenant_field,
+)
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
+from objstore_core.base.wording import counted
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import Destination
 
 _OWN_FIELDS = {
     "webhook": ("secret", "token", "remove_token"),

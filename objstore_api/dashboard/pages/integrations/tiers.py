@@ -5,12 +5,17 @@ from __future__ import annotations
 from django import forms
 from django.http import HttpResponse
 
-from dashboard.pages.integrations.base import FormPage, Integration, ListPage, RemovalPage
-from dashboard.pages.integrations.forms import IntegrationForm
-from dashboard.pages.integrations.storage_form import StorageForm
-from dashboard.router import page
 from objects.tiers import options
-from rest.configuration import Json
+from objstore_api.dashboard.pages.integrations.base import (
+    FormPage,
+    Integration,
+    ListPage,
+    RemovalPage,
+)
+from objstore_api.dashboard.pages.integrations.forms import IntegrationForm
+from objstore_api.dashboard.pages.integrations.storage_form import StorageForm
+from objstore_api.dashboard.router import page
+from objstore_api.rest.configuration import Json
 
 _LOCAL = "local"
 

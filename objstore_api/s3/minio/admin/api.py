@@ -8,19 +8,19 @@ from typing import Any
 import orjson
 from django.db import transaction
 
-from core import minio_payload
-from core.errors import ServiceUnavailable, StoreError
-from core.io.streams import read_all
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
-from s3.minio.admin import calls, usage, wire
-from s3.minio.admin.wire import Query, Request, Route
-from s3.query.api import MAX_BODY_BYTES, authenticated
-from s3.query.authentication import usable
-from s3.wire import Call, Operation, Reply
-from tenants.callers import load_caller
-from tenants.iam.actors import Actor, connection_keys, lock_tenant
-from tenants.principal import Caller
+from objstore_api.s3.minio.admin import calls, usage, wire
+from objstore_api.s3.minio.admin.wire import Query, Request, Route
+from objstore_api.s3.query.api import MAX_BODY_BYTES, authenticated
+from objstore_api.s3.query.authentication import usable
+from objstore_api.s3.wire import Call, Operation, Reply
+from objstore_core.base import minio_payload
+from objstore_core.base.errors import ServiceUnavailable, StoreError
+from objstore_core.base.io.streams import read_all
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam.actors import Actor, connection_keys, lock_tenant
+from objstore_core.tenants.principal import Caller
 
 
 async def serve(call: Call, store: Store) -> Reply:

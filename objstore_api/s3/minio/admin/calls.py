@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from core.errors import OperationNotImplemented
-from s3.minio.admin import policies, service_accounts, usage, users
-from s3.minio.admin.wire import Route
+from objstore_api.s3.minio.admin import policies, service_accounts, usage, users
+from objstore_api.s3.minio.admin.wire import Route
+from objstore_core.base.errors import OperationNotImplemented
 
 ROUTES = users.ROUTES | policies.ROUTES | service_accounts.ROUTES | usage.ROUTES
 

@@ -7,10 +7,10 @@ from typing import Any
 
 import orjson
 
-from core import clock
-from core.errors import InvalidArgument, MalformedPolicyDocument
-from s3.minio.admin.wire import Fields, Request, Route
-from tenants.minio import policies
+from objstore_api.s3.minio.admin.wire import Fields, Request, Route
+from objstore_core.base import clock
+from objstore_core.base.errors import InvalidArgument, MalformedPolicyDocument
+from objstore_core.tenants.minio import policies
 
 
 def add_policy(request: Request) -> None:

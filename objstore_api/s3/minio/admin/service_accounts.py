@@ -5,10 +5,10 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any
 
-from core.errors import EntityAlreadyExists, InvalidArgument
-from s3.minio.admin.wire import Fields, Request, Route, is_enabled
-from tenants.minio import service_accounts
-from tenants.minio.service_accounts import AccountInfo, Settings
+from objstore_api.s3.minio.admin.wire import Fields, Request, Route, is_enabled
+from objstore_core.base.errors import EntityAlreadyExists, InvalidArgument
+from objstore_core.tenants.minio import service_accounts
+from objstore_core.tenants.minio.service_accounts import AccountInfo, Settings
 
 # How MinIO writes that a key does not expire.
 _NEVER = datetime(1970, 1, 1, tzinfo=UTC)

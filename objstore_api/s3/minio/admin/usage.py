@@ -5,11 +5,11 @@ from __future__ import annotations
 from time import monotonic
 from typing import Any
 
-from core import clock
-from core.errors import OperationNotImplemented
-from core.version import VERSION
 from objects.services import minio_admin
-from s3.minio.admin.wire import Fields, Request, Route
+from objstore_api.s3.minio.admin.wire import Fields, Request, Route
+from objstore_core.base import clock
+from objstore_core.base.errors import OperationNotImplemented
+from objstore_core.base.version import VERSION
 
 _STARTED = monotonic()
 

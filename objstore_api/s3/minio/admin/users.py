@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from s3.minio.admin.wire import Fields, Request, Route, is_enabled, status_text
-from tenants.minio import groups, users
+from objstore_api.s3.minio.admin.wire import Fields, Request, Route, is_enabled, status_text
+from objstore_core.tenants.minio import groups, users
 
 
 def add_user(request: Request) -> None:

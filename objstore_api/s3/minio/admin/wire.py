@@ -9,9 +9,9 @@ from urllib.parse import parse_qs
 
 import orjson
 
-from core.errors import InvalidArgument, OperationNotImplemented, StoreError
-from s3.wire import Reply
-from tenants.iam.actors import Actor
+from objstore_api.s3.wire import Reply
+from objstore_core.base.errors import InvalidArgument, OperationNotImplemented, StoreError
+from objstore_core.tenants.iam.actors import Actor
 
 T = TypeVar("T")
 

@@ -9,11 +9,18 @@ from uuid import UUID
 
 from django.core.management.base import CommandError
 
-from jobs import control, passes, queries
-from jobs.catalogue import FAMILIES
-from jobs.models import STATES, Job, JobDone, JobFamily
-from jobs.progress_bar import wait_with_progress
-from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
+from objstore_core.django_helpers.commands import (
+    ACTOR,
+    TEN_YEARS_S,
+    Answer,
+    NounCommand,
+    Options,
+    number,
+)
+from objstore_core.jobs import control, passes, queries
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.models import STATES, Job, JobDone, JobFamily
+from objstore_core.jobs.progress_bar import wait_with_progress
 
 BY_ID: dict[str, tuple[Callable[[Collection[UUID]], int], str, tuple[str, ...]]] = {
     "pause": (control.pause, "Pause jobs, keeping their progress.", ("ready", "leased")),

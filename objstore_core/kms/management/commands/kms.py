@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from kms import control
-from kms.models import KmsKey
-from kms.providers.base import PROVIDERS
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.kms import control
+from objstore_core.kms.models import KmsKey
+from objstore_core.kms.providers.base import PROVIDERS
 
 
 class Command(NounCommand):

@@ -5,11 +5,11 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from objstore_django.commands import Answer, Options
-from tenants.iam import entities, permissions
-from tenants.iam.actors import Actor
-from tenants.iam.models import IamGroup
-from tenants.management.iam_command import IamCommand
+from objstore_core.django_helpers.commands import Answer, Options
+from objstore_core.tenants.iam import entities, permissions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.models import IamGroup
+from objstore_core.tenants.management.iam_command import IamCommand
 
 
 class Command(IamCommand):

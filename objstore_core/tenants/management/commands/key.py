@@ -7,11 +7,18 @@ from datetime import timedelta
 from django.core.management.base import CommandError
 from django.db import transaction
 
-from core import clock
-from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
-from tenants import accounts, credentials, limits
-from tenants.management import key_options, limit_options
-from tenants.values import Issued, KeyView
+from objstore_core.base import clock
+from objstore_core.django_helpers.commands import (
+    ACTOR,
+    TEN_YEARS_S,
+    Answer,
+    NounCommand,
+    Options,
+    number,
+)
+from objstore_core.tenants import accounts, credentials, limits
+from objstore_core.tenants.management import key_options, limit_options
+from objstore_core.tenants.values import Issued, KeyView
 
 
 class Command(NounCommand):

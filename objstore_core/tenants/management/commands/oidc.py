@@ -5,14 +5,14 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from core.config import config
-from core.errors import NoSuchEntity
-from objstore_django.commands import ACTOR, Answer, Options
-from tenants.iam import entities, linked_logins, providers
-from tenants.iam.actors import Actor
-from tenants.iam.models import OidcProvider
-from tenants.management.iam_command import IamCommand, actor_of
-from tenants.models import ConsoleAccount
+from objstore_core.base.config import config
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.django_helpers.commands import ACTOR, Answer, Options
+from objstore_core.tenants.iam import entities, linked_logins, providers
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.models import OidcProvider
+from objstore_core.tenants.management.iam_command import IamCommand, actor_of
+from objstore_core.tenants.models import ConsoleAccount
 
 
 class Command(IamCommand):

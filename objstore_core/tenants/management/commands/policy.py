@@ -6,8 +6,8 @@ import json
 from argparse import ArgumentParser
 from typing import Any
 
-from tenants.iam.models import ManagedPolicy
-from tenants.management.iam_command import IamCommand, json_file
+from objstore_core.tenants.iam.models import ManagedPolicy
+from objstore_core.tenants.management.iam_command import IamCommand, json_file
 
 
 class Command(IamCommand):

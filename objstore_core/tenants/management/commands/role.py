@@ -6,11 +6,11 @@ import json
 from argparse import ArgumentParser
 from typing import Any
 
-from core.settings.values import without_time_units
-from objstore_django.commands import Answer, Options
-from tenants.iam import sessions
-from tenants.iam.models import IamRole
-from tenants.management.iam_command import IamCommand, actor_of, json_file
+from objstore_core.base.settings.values import without_time_units
+from objstore_core.django_helpers.commands import Answer, Options
+from objstore_core.tenants.iam import sessions
+from objstore_core.tenants.iam.models import IamRole
+from objstore_core.tenants.management.iam_command import IamCommand, actor_of, json_file
 
 
 def duration(text: str) -> int:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from core.errors import NoSuchEntity
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from tenants import accounts
-from tenants.administration import iam
-from tenants.iam import sessions
-from tenants.iam.actors import Actor
-from tenants.models import Tenant
+from objstore_core.base.errors import NoSuchEntity
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.tenants import accounts
+from objstore_core.tenants.administration import iam
+from objstore_core.tenants.iam import sessions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.models import Tenant
 
 
 class Command(NounCommand):

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from tenants import accounts, limits
-from tenants.management import key_options, limit_options
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.tenants import accounts, limits
+from objstore_core.tenants.management import key_options, limit_options
 
 
 class Command(NounCommand):

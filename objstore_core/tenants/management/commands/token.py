@@ -8,11 +8,18 @@ from uuid import UUID
 
 from django.core.management.base import CommandError
 
-from core import clock
-from core.config import config
-from objstore_django.commands import ACTOR, TEN_YEARS_S, Answer, NounCommand, Options, number
-from tenants import accounts, tokens
-from tenants.models import ApiToken, Role
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.django_helpers.commands import (
+    ACTOR,
+    TEN_YEARS_S,
+    Answer,
+    NounCommand,
+    Options,
+    number,
+)
+from objstore_core.tenants import accounts, tokens
+from objstore_core.tenants.models import ApiToken, Role
 
 
 class Command(NounCommand):

@@ -5,9 +5,9 @@ from __future__ import annotations
 from django.contrib.auth.models import User
 from django.core.management.base import CommandError
 
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from tenants import second_factor
-from tenants.models import SecondFactor
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.models import SecondFactor
 
 
 class Command(NounCommand):

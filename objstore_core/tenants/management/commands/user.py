@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from objstore_django.commands import ACTOR, Answer, Options
-from tenants import accounts
-from tenants.access import GRANTS
-from tenants.management import key_options
-from tenants.management.iam_command import IamCommand
-from tenants.models import AccountUser
+from objstore_core.django_helpers.commands import ACTOR, Answer, Options
+from objstore_core.tenants import accounts
+from objstore_core.tenants.access import GRANTS
+from objstore_core.tenants.management import key_options
+from objstore_core.tenants.management.iam_command import IamCommand
+from objstore_core.tenants.models import AccountUser
 
 
 class Command(IamCommand):

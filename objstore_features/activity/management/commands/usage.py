@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import date
 
-from activity import daily
-from core.errors import InvalidArgument, NoSuchEntity
-from objstore_django.commands import Answer, NounCommand, Options
-from tenants.models import Tenant
+from objstore_core.base.errors import InvalidArgument, NoSuchEntity
+from objstore_core.django_helpers.commands import Answer, NounCommand, Options
+from objstore_core.tenants.models import Tenant
+from objstore_features.activity import daily
 
 
 class Command(NounCommand):

@@ -6,15 +6,15 @@ import sys
 from argparse import ArgumentParser
 from pathlib import Path
 
-from core.errors import InvalidArgument
 from objects import blocking
 from objects.access.requester import Requester, system
 from objects.services.presign import MAX_EXPIRES_S
 from objects.values.client import ClientInfo
-from objstore_cdn import registry, service
-from objstore_cdn.models import Attachment, Cdn
-from objstore_cdn.origin import MAX_TTL_S
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_features.cdn import registry, service
+from objstore_features.cdn.models import Attachment, Cdn
+from objstore_features.cdn.origin import MAX_TTL_S
 
 _LISTED = ("name", "kind", "domain", "tenant", "buckets", "queued", "lag_s", "last_error")
 

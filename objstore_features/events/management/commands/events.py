@@ -2,10 +2,10 @@
 
 from dataclasses import fields
 
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options, number
-from objstore_events import delivery, targets
-from objstore_events.models import EventTarget
-from objstore_events.senders import Destination
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number
+from objstore_features.events import delivery, targets
+from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import Destination
 
 
 class Command(NounCommand):

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from buckets import control
-from core.errors import InvalidArgument
 from objects import blocking
 from objects.access.requester import system
-from objstore_django.commands import Answer, NounCommand, Options
-from objstore_inventory import configuration, service
-from objstore_inventory.configuration import OPTIONAL_FIELDS, Report
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers.commands import Answer, NounCommand, Options
+from objstore_features.inventory import configuration, service
+from objstore_features.inventory.configuration import OPTIONAL_FIELDS, Report
 
 _USUAL_FIELDS = "Size,LastModifiedDate,ETag,StorageClass"
 

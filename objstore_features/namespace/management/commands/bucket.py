@@ -7,10 +7,10 @@ from typing import Any
 from buckets import directory
 from buckets.management.commands import bucket as local
 from buckets.models import NamespaceEntry
-from core.errors import InvalidArgument
-from objstore_django.commands import ACTOR, Answer, Options
-from objstore_namespace import membership, placing, status
-from tenants import accounts
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.django_helpers.commands import ACTOR, Answer, Options
+from objstore_core.tenants import accounts
+from objstore_features.namespace import membership, placing, status
 
 
 class Command(local.Command):

@@ -7,13 +7,13 @@ from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
 
-from core.errors import StoreError
-from core.wording import counted
-from objstore_django.commands import ACTOR, StoreCommand, table
-from objstore_namespace.importing import start
-from replication.importing import iam_export, progress
-from replication.importing.run import describe
-from replication.report_text import DIFFERS, differs, report_text
+from objstore_core.base.errors import StoreError
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers.commands import ACTOR, StoreCommand, table
+from objstore_features.importing import iam_export, progress
+from objstore_features.importing.run import describe
+from objstore_features.namespace.importing import start
+from objstore_features.replication.sending.report_text import DIFFERS, differs, report_text
 
 # The exit status of --finish if all objects are here, but not all settings or identities.
 SETTINGS_DIFFER = 4

@@ -4,10 +4,10 @@ from argparse import ArgumentTypeError
 from pathlib import Path
 from typing import Any
 
-from core.settings import values
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from replication import remotes
-from replication.models import Remote
+from objstore_core.base.settings import values
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_features.replication.models import Remote
+from objstore_features.replication.peers import remotes
 
 _SETTINGS = ("endpoint", "access_key", "secret_key", "region", "tenant", "bandwidth")
 

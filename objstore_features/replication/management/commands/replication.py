@@ -2,11 +2,11 @@
 
 from django.core.management.base import CommandError
 
-from jobs.progress_bar import wait_with_progress
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
-from replication import links
-from replication.models import Link
-from replication.report_text import DIFFERS, differs, report_text
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.jobs.progress_bar import wait_with_progress
+from objstore_features.replication.models import Link
+from objstore_features.replication.sending.report_text import DIFFERS, differs, report_text
+from objstore_features.replication.transfers import links
 
 
 class Command(NounCommand):

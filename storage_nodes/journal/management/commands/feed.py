@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from jobs import feed_status
-from journal import feed
-from objstore_django.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.jobs import feed_status
+from storage_nodes.journal import feed
 
 
 class Command(NounCommand):

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import StoreError
-from objstore_select.readers.csv_records import CsvParser
-from objstore_select.request import CsvInput, ScanRange
+from objects.select.readers.csv_records import CsvParser
+from objects.select.request import CsvInput, ScanRange
+from objstore_core.base.errors import StoreError
 from tests.support.select import ALL, HEADED, fails, rows, values
 
 MIB = 1 << 20

@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from objstore_select.request import CsvOutput, ParquetInput, ScanRange
+from objects.select.request import CsvOutput, ParquetInput, ScanRange
 from tests.support.select import ALL, execute, fails, values
 
 PARQUET = ParquetInput()
@@ -114,7 +114,7 @@ def test_other_data_is_refused(wide):
 
 
 def test_without_pyarrow_the_error_names_the_extra(monkeypatch):
-    monkeypatch.delitem(sys.modules, "objstore_select.readers.parquet", raising=False)
+    monkeypatch.delitem(sys.modules, "objects.select.readers.parquet", raising=False)
     monkeypatch.setitem(sys.modules, "pyarrow", None)
 
     with fails("ParquetUnavailable", r"objstore\[parquet\]"):

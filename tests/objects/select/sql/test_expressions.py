@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore_select.sql.like import matcher
+from objects.select.sql.like import matcher
 from tests.support.select import HEADED, LINES, evaluate, fails, values
 
 

@@ -6,10 +6,10 @@ from uuid import UUID
 
 import pytest
 
-from core import clock
-from core.errors import EntityTooLarge
 from objects.metadata.queries import Part, Upload
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES, assemble
+from objstore_core.base import clock
+from objstore_core.base.errors import EntityTooLarge
 from tests.support.uploads import Listed
 
 PART = 5 << 30

@@ -6,8 +6,10 @@ import hashlib
 
 import pytest
 
-from core.config import override
-from core.errors import (
+from objects.services.multipart_uploads import uploads
+from objects.values.draft import Conditions
+from objstore_core.base.config import override
+from objstore_core.base.errors import (
     EntityTooSmall,
     InvalidPart,
     InvalidPartOrder,
@@ -15,9 +17,7 @@ from core.errors import (
     NoSuchUpload,
     PreconditionFailed,
 )
-from core.ranges import ByteRange
-from objects.services.multipart_uploads import uploads
-from objects.values.draft import Conditions
+from objstore_core.base.ranges import ByteRange
 from tests.support.namespace import Namespace, acting, namespace
 from tests.support.uploads import Listed, Upload, begin, leftovers
 

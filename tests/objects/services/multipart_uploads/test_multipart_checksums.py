@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from core.errors import BadDigest, InvalidPart, InvalidRequest
-from core.hashing import checksums
+from objstore_core.base.errors import BadDigest, InvalidPart, InvalidRequest
+from objstore_core.base.hashing import checksums
 from tests.support.namespace import Claim, Namespace
 from tests.support.uploads import begin
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from core.db.pools import Lanes
-from core.errors import NoSuchUpload
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import NoSuchUpload
 from tests.support.namespace import Namespace
 from tests.support.uploads import Listed, begin, leftovers
 

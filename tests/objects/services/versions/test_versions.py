@@ -10,9 +10,9 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from core.errors import NoSuchKey, PreconditionFailed, StoreError
 from objects.engine import paging
 from objects.values.draft import Conditions
+from objstore_core.base.errors import NoSuchKey, PreconditionFailed, StoreError
 from tests.support.namespace import Namespace, Stories
 
 KEYS = ("a", "a/", "b")

@@ -7,7 +7,7 @@ import shutil
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
-from tests.browser.support import TIMEOUT_MS, log_in
+from tests.objstore_api.dashboard.browser.support import TIMEOUT_MS, log_in
 from tests.support.local_store import SMALL, running_store
 
 

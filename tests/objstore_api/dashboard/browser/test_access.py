@@ -5,8 +5,8 @@ from botocore import auth
 from botocore.exceptions import ClientError
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, press
-from tests.s3.accounts import client_for
+from tests.objstore_api.dashboard.browser.support import assert_accessible, press
+from tests.support.accounts import client_for
 from tests.support.local_store import wait_for
 
 pytestmark = pytest.mark.cluster

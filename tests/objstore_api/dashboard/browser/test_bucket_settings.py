@@ -3,8 +3,8 @@
 import pytest
 from playwright.sync_api import expect
 
-from core.names import random_hex
-from tests.browser.support import assert_accessible, confirm, press
+from objstore_core.base.names import random_hex
+from tests.objstore_api.dashboard.browser.support import assert_accessible, confirm, press
 
 pytestmark = pytest.mark.cluster
 

@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import expect
 
-from core.names import random_hex
-from tests.browser.support import TIMEOUT_MS, assert_accessible, press
+from objstore_core.base.names import random_hex
+from tests.objstore_api.dashboard.browser.support import TIMEOUT_MS, assert_accessible, press
 from tests.support.images import image
 
 pytestmark = pytest.mark.cluster

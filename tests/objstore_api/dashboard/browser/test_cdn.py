@@ -4,9 +4,9 @@ from urllib.parse import urlsplit
 
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible
-from tests.cdn import programs
-from tests.cdn.support import DOMAIN, SECRET, fetch
+from tests.objstore_api.dashboard.browser.support import assert_accessible
+from tests.objstore_features.cdn import programs
+from tests.objstore_features.cdn.support import DOMAIN, SECRET, fetch
 from tests.support.local_store import wait_for
 
 

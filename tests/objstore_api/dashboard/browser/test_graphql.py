@@ -2,7 +2,7 @@
 
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible
+from tests.objstore_api.dashboard.browser.support import assert_accessible
 
 
 def test_the_explorer_runs_queries_and_shows_the_schema(page, rest):

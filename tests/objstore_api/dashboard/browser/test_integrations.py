@@ -5,8 +5,8 @@ from contextlib import ExitStack
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, confirm
-from tests.s3.accounts import client_for
+from tests.objstore_api.dashboard.browser.support import assert_accessible, confirm
+from tests.support.accounts import client_for
 from tests.support.mc import Mc
 from tests.support.minio import ROOT, Minio
 from tests.support.webhook import webhook

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 from django_otp.oath import totp
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, confirm, press
+from tests.objstore_api.dashboard.browser.support import assert_accessible, confirm, press
 from tests.support.local_store import wait_for
 
 

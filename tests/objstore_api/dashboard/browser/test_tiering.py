@@ -2,7 +2,7 @@
 
 from playwright.sync_api import expect
 
-from tests.browser.support import assert_accessible, confirm
+from tests.objstore_api.dashboard.browser.support import assert_accessible, confirm
 
 
 def test_a_level_is_previewed_mapped_and_unmapped(page, rest, store):

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from core.signing.sigv4_client import Signer
-from s3.wire import Call, Reply
-from tenants.policy.parser import compile_policy
+from objstore_api.s3.wire import Call, Reply
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants.policy.parser import compile_policy
 from tests.support import asgi
 from tests.support.asgi import Client, FakeStore, Handled, Response, assert_refused, make_client
 from tests.support.clock import FakeClock

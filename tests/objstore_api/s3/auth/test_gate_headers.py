@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from core.signing import sigv4
-from core.signing.sigv4_client import Signer
+from objstore_core.base.signing import sigv4
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, assert_refused
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from core.signing.sigv4_client import Signer
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support import asgi
 from tests.support.asgi import Client, Handled, assert_refused
 from tests.support.clock import FakeClock

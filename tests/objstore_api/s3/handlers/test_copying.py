@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import InvalidArgument, KeyTooLongError
-from s3.handlers.copying import Source, parse_source
+from objstore_api.s3.handlers.copying import Source, parse_source
+from objstore_core.base.errors import InvalidArgument, KeyTooLongError
 
 KEYS = st.text(
     st.characters(exclude_characters="\0", exclude_categories=["Cs"]), min_size=1, max_size=50

@@ -2,7 +2,10 @@
 
 import pytest
 
-from core.errors import (
+from objects.values.validation import parse_tagging_header
+from objstore_api.s3.handlers import drafts
+from objstore_api.s3.request.bodies import checksum_claim, content_md5
+from objstore_core.base.errors import (
     InvalidDigest,
     InvalidRequest,
     InvalidStorageClass,
@@ -10,9 +13,6 @@ from core.errors import (
     MetadataTooLarge,
     OperationNotImplemented,
 )
-from objects.values.validation import parse_tagging_header
-from s3.handlers import drafts
-from s3.request.bodies import checksum_claim, content_md5
 
 
 def test_only_what_describes_the_object_is_kept() -> None:

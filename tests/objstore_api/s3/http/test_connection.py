@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from s3.http import connection
-from s3.http.exchange import READ_AHEAD, Message
+from objstore_api.s3.http import connection
+from objstore_api.s3.http.exchange import READ_AHEAD, Message
 from tests.support.peer import CHUNKED, GET, PUT, Peer, body_of, reply, turns
 
 

@@ -8,10 +8,10 @@ from typing import Any, cast
 
 import pytest
 
-from core.io import descriptors
-from s3.http import connection
-from s3.http.connections import Connections
-from s3.http.exchange import Message
+from objstore_api.s3.http import connection
+from objstore_api.s3.http.connections import Connections
+from objstore_api.s3.http.exchange import Message
+from objstore_core.base.io import descriptors
 from tests.support.peer import CHUNKED, GET, PUT, Peer, Wire, body_of, echo, reply, turns
 
 

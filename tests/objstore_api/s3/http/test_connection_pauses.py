@@ -8,9 +8,9 @@ from typing import Any
 
 import uvloop
 
-from s3.http.connection import PIPELINED
-from s3.http.connections import Connections
-from s3.http.exchange import READ_AHEAD, Receive, Send, bare_refusal
+from objstore_api.s3.http.connection import PIPELINED
+from objstore_api.s3.http.connections import Connections
+from objstore_api.s3.http.exchange import READ_AHEAD, Receive, Send, bare_refusal
 
 # Of the loop: many more than all the answers of one piece take.
 TURNS = 1000

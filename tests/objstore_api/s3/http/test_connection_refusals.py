@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from s3.http import connection
-from s3.http.exchange import Message
+from objstore_api.s3.http import connection
+from objstore_api.s3.http.exchange import Message
 from tests.support.peer import Peer, body_of, echo, reply, turns
 
 GET = b"GET /key HTTP/1.1\r\nHost: store\r\n\r\n"

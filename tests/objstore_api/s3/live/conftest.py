@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 import pytest
 from botocore.client import BaseClient
 
-from tests.s3.accounts import Account, create_account, create_user
-from tests.s3.raw import Raw
+from tests.support.accounts import Account, create_account, create_user
 from tests.support.local_store import LocalStore, running_store
+from tests.support.raw import Raw
 
 if TYPE_CHECKING:
     from tests.support.house import House

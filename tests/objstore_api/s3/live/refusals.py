@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.s3.raw import status_and_code
+from tests.support.raw import status_and_code
 
 
 @contextmanager

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from tests.s3 import suite_runner
-from tests.s3.accounts import create_account, create_user
+from tests.objstore_api.s3.live import suite_runner
+from tests.support.accounts import create_account, create_user
 from tests.support.local_store import LocalStore
 
 USERS = ("MAIN", "ALT", "TENANT", "IAM", "IAM_ROOT", "IAM_ALT_ROOT")

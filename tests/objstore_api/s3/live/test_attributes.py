@@ -6,8 +6,8 @@ from hashlib import sha256
 
 import pytest
 
-from tests.s3.refusals import refused
-from tests.s3.uploads import PART, upload_of
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import PART, upload_of
 
 ALL = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"]
 

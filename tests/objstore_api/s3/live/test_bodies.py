@@ -10,10 +10,10 @@ import zlib
 import pytest
 from botocore.client import BaseClient
 
-from core.hashing.checksums import ALGORITHMS, digest, encode
-from core.signing import sigv4
-from tests.s3.raw import ANSWER_WITHIN_S, Answer, Raw
+from objstore_core.base.hashing.checksums import ALGORITHMS, digest, encode
+from objstore_core.base.signing import sigv4
 from tests.support.framing import frames
+from tests.support.raw import ANSWER_WITHIN_S, Answer, Raw
 
 CONTENT = bytes(range(256)) * 80
 MD5 = base64.b64encode(hashlib.md5(CONTENT).digest()).decode()

@@ -4,8 +4,8 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.s3.accounts import Account
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
+from tests.support.accounts import Account
 
 
 def test_a_created_bucket_is_found_and_listed(s3, bucket: str) -> None:

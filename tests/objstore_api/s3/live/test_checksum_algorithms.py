@@ -6,8 +6,8 @@ import hashlib
 import pytest
 from botocore import httpchecksum
 
-from core.hashing import checksums
-from tests.s3.refusals import refused
+from objstore_core.base.hashing import checksums
+from tests.objstore_api.s3.live.refusals import refused
 
 REFERENCE = {
     "SHA512": hashlib.sha512,

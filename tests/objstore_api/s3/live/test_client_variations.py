@@ -9,7 +9,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from core.signing.sigv4_client import Signer
+from objstore_core.base.signing.sigv4_client import Signer
 
 
 def presigned(raw, method, target, **request):

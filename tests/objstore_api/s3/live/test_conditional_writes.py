@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.s3.objects import body_of
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.objects import body_of
+from tests.objstore_api.s3.live.refusals import refused
 
 PAST = datetime(2000, 1, 1, tzinfo=UTC)
 

@@ -10,8 +10,8 @@ from botocore.awsrequest import AWSRequest
 from botocore.client import BaseClient
 from botocore.config import Config
 
-from tests.s3.accounts import Account
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
+from tests.support.accounts import Account
 
 ACCOUNT = "123456789012"
 

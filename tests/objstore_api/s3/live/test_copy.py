@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.s3.objects import body_of
-from tests.s3.refusals import refused
-from tests.s3.uploads import PART, upload_of
+from tests.objstore_api.s3.live.objects import body_of
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import PART, upload_of
 
 PAST = datetime(2000, 1, 1, tzinfo=UTC)
 

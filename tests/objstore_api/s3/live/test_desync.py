@@ -17,10 +17,10 @@ from pathlib import Path
 
 import pytest
 
-from core.signing import sigv4
-from core.signing.sigv4_client import Signer
-from tests.s3.accounts import Account
-from tests.s3.desync_corpus import Framing, corpus
+from objstore_core.base.signing import sigv4
+from objstore_core.base.signing.sigv4_client import Signer
+from tests.objstore_api.s3.live.desync_corpus import Framing, corpus
+from tests.support.accounts import Account
 from tests.support.local_store import LocalStore, wait_for
 
 WITHIN_S = 120.0

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from core.names import random_hex
-from core.signing.sigv4_client import Signer
+from objstore_core.base.names import random_hex
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support.house import House, Target
 
 TAGS = {"x-amz-tagging": "a=b"}

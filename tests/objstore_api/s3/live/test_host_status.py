@@ -1,6 +1,6 @@
 """What a live host tells its operator: the debug routes, and readiness by role."""
 
-from core.config import Config
+from objstore_core.base.config import Config
 from objstore_site.processes.readiness import probe_roles
 from tests.support.local_store import wait_for
 

@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 from botocore.client import BaseClient
 
-from tests.s3.accounts import Account
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
+from tests.support.accounts import Account
 
 STRANGE = {
     "get": lambda s3, bucket: s3.get_object(Bucket=bucket, Key="a"),

@@ -14,10 +14,10 @@ from datetime import timedelta
 
 import pytest
 
-from core import clock
-from core.names import random_hex
-from s3.operations import TABLE, is_implemented
-from s3.wire import Operation
+from objstore_api.s3.operations import TABLE, is_implemented
+from objstore_api.s3.wire import Operation
+from objstore_core.base import clock
+from objstore_core.base.names import random_hex
 from tests.support.asgi import Response
 from tests.support.attempts import FORMS, PUBLIC, RIGHTS, Attempt, right_to
 from tests.support.house import House, Target

@@ -6,7 +6,7 @@ import concurrent.futures
 
 import pytest
 
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
 
 VERSIONS = ["list_objects", "list_objects_v2"]
 

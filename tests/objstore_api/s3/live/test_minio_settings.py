@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from core.config import config
-from core.signing.sigv4_client import Signer
 from objects.services import buckets
-from s3.gateway import Gateway
+from objstore_api.s3.gateway import Gateway
+from objstore_core.base.config import config
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support.raw_asgi import RawClient, in_header
 
 LOCATION = (

@@ -5,7 +5,7 @@ import hashlib
 
 import pytest
 
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
 
 
 def delete(s3, bucket: str, *objects: dict, quiet: bool = False) -> dict:

@@ -4,9 +4,9 @@ import hashlib
 
 import pytest
 
-from tests.s3.objects import body_of
-from tests.s3.refusals import refused
-from tests.s3.uploads import PART, begin, complete, send, upload_of
+from tests.objstore_api.s3.live.objects import body_of
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import PART, begin, complete, send, upload_of
 
 
 def test_parts_become_one_object(s3, bucket) -> None:

@@ -5,8 +5,8 @@ import zlib
 
 import pytest
 
-from tests.s3.refusals import refused
-from tests.s3.uploads import PART, begin, complete, send, upload_of
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import PART, begin, complete, send, upload_of
 
 
 @pytest.mark.parametrize(

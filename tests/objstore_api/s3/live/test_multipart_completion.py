@@ -6,9 +6,9 @@ import hashlib
 
 import pytest
 
-from tests.s3.objects import body_of
-from tests.s3.refusals import refused
-from tests.s3.uploads import PART, begin, complete, send
+from tests.objstore_api.s3.live.objects import body_of
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import PART, begin, complete, send
 
 
 def test_a_small_part_before_the_last_is_refused(s3, bucket) -> None:

@@ -1,7 +1,7 @@
 """ListParts and ListMultipartUploads."""
 
-from tests.s3.refusals import refused
-from tests.s3.uploads import begin, send
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import begin, send
 
 
 def test_parts_are_listed_page_by_page(s3, account, bucket) -> None:

@@ -6,7 +6,7 @@ import json
 import kombu
 import redis
 
-from core.settings.redis_url import RedisAddress
+from objstore_core.base.settings.redis_url import RedisAddress
 from tests.support.local_store import wait_for
 from tests.support.webhook import webhook
 

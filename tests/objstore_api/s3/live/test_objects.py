@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
 
 KEYS = [
     "plain",

@@ -8,7 +8,7 @@ from urllib.parse import quote
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from core.hashing.checksums import HEADERS as CHECKSUMS
+from objstore_core.base.hashing.checksums import HEADERS as CHECKSUMS
 
 if TYPE_CHECKING:
     from tests.support.house import House

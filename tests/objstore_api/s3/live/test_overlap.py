@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 import pytest
 
-from core.signing import sigv4
-from tests.s3.objects import body_of
-from tests.s3.raw import ANSWER_WITHIN_S, Raw
+from objstore_core.base.signing import sigv4
+from tests.objstore_api.s3.live.objects import body_of
+from tests.support.raw import ANSWER_WITHIN_S, Raw
 
 SIZE = 3_000_000
 

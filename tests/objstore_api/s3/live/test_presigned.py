@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from botocore.client import BaseClient
 
-from tests.s3.accounts import Account
-from tests.s3.raw import Answer, Raw
+from tests.support.accounts import Account
+from tests.support.raw import Answer, Raw
 
 
 def follow(raw: Raw, address: str, method: str = "GET", **more: object) -> Answer:

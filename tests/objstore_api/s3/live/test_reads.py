@@ -6,7 +6,7 @@ from email.utils import parsedate_to_datetime
 import pytest
 
 from objects.models import Version
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
 
 CONTENT = b"0123456789"
 PAST = datetime(2000, 1, 1, tzinfo=UTC)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from core.names import random_hex
-from core.observability import metrics
-from core.signing.sigv4_client import Signer
-from tenants import credentials
+from objstore_core.base.names import random_hex
+from objstore_core.base.observability import metrics
+from objstore_core.base.signing.sigv4_client import Signer
+from objstore_core.tenants import credentials
 
 if TYPE_CHECKING:
     from tests.support.asgi import Response

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from core.observability import metrics
+from objstore_core.base.observability import metrics
 from tests.support.local_store import wait_for
 from tests.support.repository import REPOSITORY
 

@@ -9,7 +9,7 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.s3.accounts import client_for
+from tests.support.accounts import client_for
 
 
 def fails(code="AccessDenied"):

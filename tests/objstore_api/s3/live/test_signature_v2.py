@@ -6,8 +6,8 @@ from email.utils import formatdate
 
 import pytest
 
-from tests.s3.accounts import client_for
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
+from tests.support.accounts import client_for
 
 KEY = "dir/a b+ü%~(1)?.txt"
 

@@ -17,12 +17,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from core.config import Config
-from core.signing import sigv4
-from core.signing.sigv4_client import Signer
-from s3.gateway import Gateway
-from s3.matching import match
-from s3.wire import Call, Operation, Reply
+from objstore_api.s3.gateway import Gateway
+from objstore_api.s3.matching import match
+from objstore_api.s3.wire import Call, Operation, Reply
+from objstore_core.base.config import Config
+from objstore_core.base.signing import sigv4
+from objstore_core.base.signing.sigv4_client import Signer
 from tests.support import raw_asgi
 from tests.support.asgi import ACCESS_KEY, SECRET, FakeStore
 from tests.support.house import House

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.s3.refusals import refused
-from tests.s3.uploads import upload_of
+from tests.objstore_api.s3.live.refusals import refused
+from tests.objstore_api.s3.live.uploads import upload_of
 
 
 def tags_of(s3, bucket: str, **options) -> list[dict]:

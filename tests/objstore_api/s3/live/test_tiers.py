@@ -6,9 +6,9 @@ import random
 import pytest
 from botocore.exceptions import ClientError
 
-from core.errors import TierUnavailable
-from core.io import bridge
 from objects.tiers import remote
+from objstore_core.base.errors import TierUnavailable
+from objstore_core.base.io import bridge
 from tests.support.dripping import HTTP_BODY, dripping
 from tests.support.nodes import wait_until
 

@@ -4,8 +4,8 @@ import concurrent.futures
 
 import pytest
 
-from tests.s3.objects import body_of
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.objects import body_of
+from tests.objstore_api.s3.live.refusals import refused
 
 SUSPENDED = {"Status": "Suspended"}
 ENABLED = {"Status": "Enabled"}

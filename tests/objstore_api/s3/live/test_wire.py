@@ -8,8 +8,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.s3.raw import ANSWER_WITHIN_S
-from tests.s3.refusals import refused
+from tests.objstore_api.s3.live.refusals import refused
+from tests.support.raw import ANSWER_WITHIN_S
 
 
 def test_every_answer_names_its_request(raw, bucket) -> None:

@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 import pytest
 from minio import Minio
 
-from tests.s3.accounts import create_account
+from tests.support.accounts import create_account
 from tests.support.local_store import running_store
 from tests.support.mc import Mc
 

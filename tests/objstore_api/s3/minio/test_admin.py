@@ -11,7 +11,7 @@ from minio import MinioAdmin
 from minio.credentials import StaticProvider
 from minio.error import MinioAdminException
 
-from tests.s3.accounts import client_for, create_account
+from tests.support.accounts import client_for, create_account
 
 SECRET = "a-secret-key"
 

@@ -12,8 +12,8 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.minio.bucket_policies import allow
-from tests.s3.accounts import create_account
+from tests.objstore_api.s3.minio.bucket_policies import allow
+from tests.support.accounts import create_account
 from tests.support.local_store import wait_for
 from tests.support.webhook import webhook
 

@@ -5,8 +5,8 @@ import json
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.minio.test_admin import SECRET, admin_as, aws, keys_of, policy, unique
-from tests.s3.accounts import client_for
+from tests.objstore_api.s3.minio.test_admin import SECRET, admin_as, aws, keys_of, policy, unique
+from tests.support.accounts import client_for
 
 
 @pytest.fixture(params=["user", "session"])

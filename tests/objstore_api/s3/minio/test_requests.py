@@ -3,7 +3,7 @@
 import pytest
 import requests
 
-from tests.minio.bucket_policies import allow
+from tests.objstore_api.s3.minio.bucket_policies import allow
 
 PROBES = ["live", "ready", "cluster", "cluster/read"]
 

@@ -10,7 +10,7 @@ import requests
 from botocore.exceptions import ClientError
 from minio.commonconfig import SnowballObject
 
-from tests.minio.bucket_policies import allow
+from tests.objstore_api.s3.minio.bucket_policies import allow
 from tests.support.archives import archive
 
 UNPACK = {"snowball-auto-extract": "true"}

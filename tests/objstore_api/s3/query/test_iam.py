@@ -7,12 +7,12 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from core import clock
-from tenants import credentials
-from tenants.iam.models import IamSession
-from tenants.models import Audit
-from tests.rest.aws import Aws, allow, document, error_of, send, trust
+from objstore_core.base import clock
+from objstore_core.tenants import credentials
+from objstore_core.tenants.iam.models import IamSession
+from objstore_core.tenants.models import Audit
 from tests.support.commands import run, run_json
+from tests.support.in_process.aws import Aws, allow, document, error_of, send, trust
 from tests.support.work import perform
 from workers.handlers.housekeeping.sweep_sessions import sweep_sessions
 

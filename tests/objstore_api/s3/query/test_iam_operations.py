@@ -8,10 +8,10 @@ import pytest
 from botocore import xform_name
 from botocore.exceptions import ClientError
 
-from core.names import random_hex
-from s3.query.api import ACTIONS
-from tenants.iam.operations import OPERATIONS
-from tests.rest.aws import Aws, allow, document, error_of, trust
+from objstore_api.s3.query.api import ACTIONS
+from objstore_core.base.names import random_hex
+from objstore_core.tenants.iam.operations import OPERATIONS
+from tests.support.in_process.aws import Aws, allow, document, error_of, trust
 
 READ_ONLY = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"
 TEXT = document(allow("s3:GetObject"))

@@ -10,12 +10,12 @@ from django.contrib.auth.models import User
 from django.test import Client
 from django_otp.oath import totp
 
-from core.config import override
-from core.names import random_hex
-from tenants import second_factor
-from tenants.iam import oidc
-from tests.rest.aws import Aws, allow, document, error_of, trust
+from objstore_core.base.config import override
+from objstore_core.base.names import random_hex
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.iam import oidc
 from tests.support.dripping import dripping
+from tests.support.in_process.aws import Aws, allow, document, error_of, trust
 from tests.support.issuer import new_key, running_issuer
 from tests.support.nodes import wait_until
 
@@ -279,7 +279,7 @@ def test_an_operator_sets_up_a_required_second_factor_without_a_password(account
         key = b32decode(client.get(setup).context["key"])
 
         with monkeypatch.context() as later:
-            later.setattr("dashboard.pages.oidc.PENDING_S", 0)
+            later.setattr("objstore_api.dashboard.pages.oidc.PENDING_S", 0)
             refused = client.post(setup, {"do": "enable", "code": f"{totp(key):06}"})
             assert "password" in refused.context["form"].errors
         client.post(setup, {"do": "enable", "code": f"{totp(key):06}"})

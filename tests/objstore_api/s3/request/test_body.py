@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from core.errors import IncompleteBody, RequestTimeout, XAmzContentSHA256Mismatch
-from core.hashing.checksums import EMPTY_SHA256
-from core.io.incoming import Incoming, Watch, drain, gathered
-from core.io.streams import Whole
-from s3.request.body import Hashed
+from objstore_api.s3.request.body import Hashed
+from objstore_core.base.errors import IncompleteBody, RequestTimeout, XAmzContentSHA256Mismatch
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.io.incoming import Incoming, Watch, drain, gathered
+from objstore_core.base.io.streams import Whole
 
 
 def receiving(*pieces: bytes) -> Any:

@@ -8,8 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import IncompleteBody, InvalidChunkSizeError, SignatureDoesNotMatch, StoreError
-from s3.request.chunked import ChunkedBody
+from objstore_api.s3.request.chunked import ChunkedBody
+from objstore_core.base.errors import (
+    IncompleteBody,
+    InvalidChunkSizeError,
+    SignatureDoesNotMatch,
+    StoreError,
+)
 from tests.support.chunked import (
     BIG,
     NAME,

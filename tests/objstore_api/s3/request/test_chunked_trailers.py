@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 
-from core.errors import (
+from objstore_core.base.errors import (
     IncompleteBody,
     InvalidRequest,
     MalformedTrailerError,

@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import (
+from objstore_api.s3.request.target import Hosts, decode, parse_query, split_path
+from objstore_core.base.errors import (
     AuthorizationQueryParametersError,
     InvalidArgument,
     InvalidBucketName,
     InvalidURI,
     StoreError,
 )
-from s3.request.target import Hosts, decode, parse_query, split_path
 
 HOSTS = Hosts(("localhost", "s3.localhost", "store.example"))
 

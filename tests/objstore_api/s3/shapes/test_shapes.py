@@ -5,16 +5,16 @@ from xml.etree import ElementTree
 
 import pytest
 
-from core.errors import (
+from objstore_api.s3.shapes import acl, buckets, delete, listing, multipart
+from objstore_api.s3.shapes.buckets import Party
+from objstore_api.s3.shapes.names import Encoder
+from objstore_core.base.errors import (
     IllegalVersioningConfigurationException,
     InvalidArgument,
     MalformedACLError,
     MalformedXML,
     OperationNotImplemented,
 )
-from s3.shapes import acl, buckets, delete, listing, multipart
-from s3.shapes.buckets import Party
-from s3.shapes.names import Encoder
 
 OWNER = Party(canonical_id="c" * 64, display_name="Me & Co")
 MOMENT = "2009-10-12 17:50:30"

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import MalformedXML
-from s3.shapes import xml
+from objstore_api.s3.shapes import xml
+from objstore_core.base.errors import MalformedXML
 
 # Any character XML can carry; control characters travel as references, which only XML 1.1 reads.
 TEXT = st.text(st.characters(min_codepoint=32, exclude_categories=["Cs", "Cc"]))

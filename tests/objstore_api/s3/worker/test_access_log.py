@@ -14,8 +14,8 @@ from typing import IO, Any, cast
 import orjson
 import pytest
 
-from core.observability.request_log import WAITING_BYTES, AccessLog
-from s3.wire import Call
+from objstore_api.s3.wire import Call
+from objstore_core.base.observability.request_log import WAITING_BYTES, AccessLog
 
 PATIENCE_S = 120.0
 # Lines that are handed over together, and more of them than a pipe holds.

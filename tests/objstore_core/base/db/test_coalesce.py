@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from core.db.coalesce import Coalescer
-from core.errors import NoSuchKey, SlowDown
+from objstore_core.base.db.coalesce import Coalescer
+from objstore_core.base.errors import NoSuchKey, SlowDown
 
 
 class Road:

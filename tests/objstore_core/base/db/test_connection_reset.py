@@ -10,7 +10,7 @@ import psycopg
 import pytest
 import uvloop
 
-from core.db.prepared import Prepared
+from objstore_core.base.db.prepared import Prepared
 from tests.support.nodes import wait_until
 
 

@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator
 import psycopg
 import pytest
 
-from core.config import Config, Database
-from core.db.pools import COMMIT, LOOKUP, MISC, Lanes
-from core.errors import DatabaseUnavailable, UnknownOutcome
+from objstore_core.base.config import Config, Database
+from objstore_core.base.db.pools import COMMIT, LOOKUP, MISC, Lanes
+from objstore_core.base.errors import DatabaseUnavailable, UnknownOutcome
 
 DIE = "select pg_terminate_backend(pg_backend_pid())"
 

@@ -9,11 +9,11 @@ from tempfile import TemporaryDirectory
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from core.config import config
-from core.db import failover
-from core.db.pools import MISC, Lanes
-from core.db.primary import connect_to_first
-from core.errors import DatabaseUnavailable
+from objstore_core.base.config import config
+from objstore_core.base.db import failover
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.db.primary import connect_to_first
+from objstore_core.base.errors import DatabaseUnavailable
 
 
 @pytest.fixture

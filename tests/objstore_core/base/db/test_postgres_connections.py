@@ -14,11 +14,11 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from core.config import config
-from core.db import conninfo
-from core.db.pools import COMMIT, MISC, Lanes
-from core.db.standbys import STANDBYS, Standbys, StandbyWaits
-from core.errors import ConfigurationError, UnknownOutcome
+from objstore_core.base.config import config
+from objstore_core.base.db import conninfo
+from objstore_core.base.db.pools import COMMIT, MISC, Lanes
+from objstore_core.base.db.standbys import STANDBYS, Standbys, StandbyWaits
+from objstore_core.base.errors import ConfigurationError, UnknownOutcome
 from objstore_site.addresses import django_database
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
 from objstore_site.processes.safety import refuse_unsafe_database

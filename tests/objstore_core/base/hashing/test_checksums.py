@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import InvalidRequest
-from core.hashing import checksums
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.hashing import checksums
 
 CHECK = b"123456789"
 

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.hashing import md5
-from core.hashing.md5 import LANES, Kernel, Md5, Unusable
+from objstore_core.base.hashing import md5
+from objstore_core.base.hashing.md5 import LANES, Kernel, Md5, Unusable
 
 # A function that returns at once, and so computes nothing.
 RETURNS = {"x86_64": b"\xc3", "aarch64": b"\xc0\x03\x5f\xd6"}
@@ -89,7 +89,7 @@ def test_what_is_no_code_is_not_run(monkeypatch: pytest.MonkeyPatch, tmp_path: P
 
 
 def test_the_compiler_is_not_brought_into_the_process_that_asks() -> None:
-    asks = "import sys; from core.hashing.md5 import kernel; kernel()"
+    asks = "import sys; from objstore_core.base.hashing.md5 import kernel; kernel()"
 
     subprocess.run(
         [sys.executable, "-c", f"{asks}; assert 'llvmlite' not in sys.modules"], check=True

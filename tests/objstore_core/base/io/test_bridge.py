@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from core.errors import DeadlineExceeded, NoSuchKey
-from core.io import bridge
+from objstore_core.base.errors import DeadlineExceeded, NoSuchKey
+from objstore_core.base.io import bridge
 
 
 async def _answer() -> int:

@@ -15,7 +15,7 @@ import urllib3
 from botocore.config import Config
 from kombu import Connection
 
-from core.io import deadline
+from objstore_core.base.io import deadline
 from tests.support.certificates import write_certificate
 from tests.support.dripping import HTTP_BODY, HTTP_HEAD, dripping
 from tests.support.nodes import wait_until
@@ -169,7 +169,7 @@ async def test_calls_that_cannot_be_interrupted_hold_only_their_own_threads(name
 def test_a_hung_call_does_not_keep_the_process_or_its_children_from_working():
     program = """
 import os, threading
-from core.io import deadline
+from objstore_core.base.io import deadline
 deadline.call("peer", int, timeout_s=60)
 if not os.fork():
     os._exit(deadline.call("peer", lambda: 7, timeout_s=30))

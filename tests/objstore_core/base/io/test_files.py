@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from core.io.files import create_durably, replace_durably
+from objstore_core.base.io.files import create_durably, replace_durably
 
 
 @pytest.mark.parametrize("write", [create_durably, replace_durably])

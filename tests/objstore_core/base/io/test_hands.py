@@ -9,8 +9,8 @@ import weakref
 
 import pytest
 
-from core.errors import NodeUnreachable
-from core.io.threads import Hands, Patience
+from objstore_core.base.errors import NodeUnreachable
+from objstore_core.base.io.threads import Hands, Patience
 from tests.support.nodes import eventually
 
 SOON_S = 0.05

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from core.io import linux
+from objstore_core.base.io import linux
 
 
 @pytest.fixture

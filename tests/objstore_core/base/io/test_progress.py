@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from core.errors import RequestStalled
-from core.io import progress
+from objstore_core.base.errors import RequestStalled
+from objstore_core.base.io import progress
 
 
 async def test_a_stalled_block_fails_even_if_its_clean_up_hangs_too():

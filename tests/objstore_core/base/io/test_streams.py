@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from core.errors import EntityTooLarge
-from core.io.streams import PIECE, Whole, pieces, read_all
+from objstore_core.base.errors import EntityTooLarge
+from objstore_core.base.io.streams import PIECE, Whole, pieces, read_all
 
 
 class Unannounced:

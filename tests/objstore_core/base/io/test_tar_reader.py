@@ -4,8 +4,8 @@ import io
 
 import pytest
 
-from core.errors import EntityTooLarge
-from core.io.tar_reader import TarReader
+from objstore_core.base.errors import EntityTooLarge
+from objstore_core.base.io.tar_reader import TarReader
 from tests.support.archives import archive
 
 

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import orjson
 import pytest
 
-from core import clock
-from core.observability import logs
+from objstore_core.base import clock
+from objstore_core.base.observability import logs
 from tests.support.clock import FakeClock
 
 

@@ -16,9 +16,16 @@ from pathlib import Path
 import orjson
 import pytest
 
-from core import clock
-from core.observability import metrics
-from core.observability.metrics import COUNTER, FRESH_S, GAUGE, HISTOGRAM, STATE, Metric
+from objstore_core.base import clock
+from objstore_core.base.observability import metrics
+from objstore_core.base.observability.metrics import (
+    COUNTER,
+    FRESH_S,
+    GAUGE,
+    HISTOGRAM,
+    STATE,
+    Metric,
+)
 from tests.support.repository import REPOSITORY
 
 _numbers = count()
@@ -125,7 +132,8 @@ def test_a_process_in_another_container_with_the_same_id_is_another(tmp_path: Pa
 
 def test_a_process_that_was_killed_is_folded_and_its_files_go(tmp_path: Path) -> None:
     code = (
-        "import os, sys; from pathlib import Path; from core.observability import metrics;"
+        "import os, sys; from pathlib import Path;"
+        " from objstore_core.base.observability import metrics;"
         " metrics.commit_batches.add(by=5); metrics.write(Path(sys.argv[1]), 'gateway');"
         " os.kill(os.getpid(), 9)"
     )

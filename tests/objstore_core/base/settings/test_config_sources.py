@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from core.config import Config, config, environment, override, settings
-from core.errors import ConfigurationError
-from core.settings.flags import consume_flags
-from core.settings.sources import EMPTY_IS_A_VALUE
+from objstore_core.base.config import Config, config, environment, override, settings
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings.flags import consume_flags
+from objstore_core.base.settings.sources import EMPTY_IS_A_VALUE
 
 DEFAULTS = Config.from_env({})
 

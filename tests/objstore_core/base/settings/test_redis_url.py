@@ -14,9 +14,9 @@ import redis
 from celery import Celery
 from kombu.exceptions import OperationalError
 
-from core.config import override
-from core.errors import ConfigurationError
-from core.settings.redis_url import RedisAddress
+from objstore_core.base.config import override
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site import settings
 from objstore_site.local import programs
 from objstore_site.local.waiting import wait_until

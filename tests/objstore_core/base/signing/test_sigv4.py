@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import SignatureDoesNotMatch
-from core.hashing.checksums import EMPTY_SHA256
-from core.signing import sigv4
+from objstore_core.base.errors import SignatureDoesNotMatch
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.signing import sigv4
 from tests.support.signatures import NOW, SECRET, SIGNER, check
 
 URL = "http://127.0.0.1:9000/bucket/a%20key%2Fb?list-type=2&prefix=a%2Bb"

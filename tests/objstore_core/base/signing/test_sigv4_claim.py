@@ -6,9 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.errors import AuthorizationHeaderMalformed, AuthorizationQueryParametersError
-from core.signing import sigv4_claim
-from s3.request.target import parse_query
+from objstore_api.s3.request.target import parse_query
+from objstore_core.base.errors import (
+    AuthorizationHeaderMalformed,
+    AuthorizationQueryParametersError,
+)
+from objstore_core.base.signing import sigv4_claim
 from tests.support.signatures import NOW, SIGNER
 
 

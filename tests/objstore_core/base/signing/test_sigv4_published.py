@@ -10,9 +10,9 @@ from botocore.credentials import Credentials
 from hypothesis import given
 from hypothesis import strategies as st
 
-from core.hashing.checksums import EMPTY_SHA256
-from core.signing import sigv4, sigv4_claim
-from s3.request.target import parse_query
+from objstore_api.s3.request.target import parse_query
+from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.signing import sigv4, sigv4_claim
 from tests.support.signatures import ACCESS_KEY, SECRET, check
 
 HOST = "examplebucket.s3.amazonaws.com"

@@ -5,17 +5,17 @@ import json
 import pytest
 
 from buckets import containers
-from core import clock
-from core.errors import AccessDenied, EntityAlreadyExists, InvalidToken
-from tenants import accounts, callers, credentials
-from tenants.callers import load_caller
-from tenants.iam import delegating, permissions, sessions
-from tenants.iam.actors import Actor
-from tenants.iam.compiled import with_iam
-from tenants.minio import groups, policies, service_accounts, users
-from tenants.minio.service_accounts import Settings
-from tenants.models import AccountUser, Audit
-from tenants.principal import check_security_token
+from objstore_core.base import clock
+from objstore_core.base.errors import AccessDenied, EntityAlreadyExists, InvalidToken
+from objstore_core.tenants import accounts, callers, credentials
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam import delegating, permissions, sessions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.compiled import with_iam
+from objstore_core.tenants.minio import groups, policies, service_accounts, users
+from objstore_core.tenants.minio.service_accounts import Settings
+from objstore_core.tenants.models import AccountUser, Audit
+from objstore_core.tenants.principal import check_security_token
 
 pytestmark = pytest.mark.django_db
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from core.errors import MalformedPolicyDocument
-from tenants.minio.translation import is_blank, translate
-from tenants.policy.parser import ARN_PREFIX, compile_policy
+from objstore_core.base.errors import MalformedPolicyDocument
+from objstore_core.tenants.minio.translation import is_blank, translate
+from objstore_core.tenants.policy.parser import ARN_PREFIX, compile_policy
 
 
 def statement(effect, action, resource="*", **more):

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from core.errors import MalformedPolicy, MalformedPolicyDocument
-from dashboard.policy_builder import examples
-from tenants.iam.actors import context_of
-from tenants.policy.parser import parse_bucket_policy, parse_identity_policy
-from tenants.policy.tags import tag_keys
+from objstore_api.dashboard.policy_builder import examples
+from objstore_core.base.errors import MalformedPolicy, MalformedPolicyDocument
+from objstore_core.tenants.iam.actors import context_of
+from objstore_core.tenants.policy.parser import parse_bucket_policy, parse_identity_policy
+from objstore_core.tenants.policy.tags import tag_keys
 
 
 def text(**elements):

@@ -10,9 +10,9 @@ import pytest
 import requests
 from botocore.exceptions import BotoCoreError
 
-from tests.cells.writers import Writers
-from tests.s3.accounts import patient_client
+from tests.objstore_features.namespace.cells.writers import Writers
 from tests.support import faults
+from tests.support.accounts import patient_client
 from tests.support.cells import (
     add_standby,
     cut,

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import requests
 
-from tests.cells.writers import Writers
+from tests.objstore_features.namespace.cells.writers import Writers
 from tests.support.cells import error_code, history, move, wait_until_moved
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(600)]

@@ -5,7 +5,7 @@ import secrets
 
 import pytest
 
-from tests.cells.test_directory import service
+from tests.objstore_features.namespace.cells.test_directory import service
 from tests.support.cells import add_standby, cut, error_code, wait_until_connected
 
 pytestmark = pytest.mark.cluster

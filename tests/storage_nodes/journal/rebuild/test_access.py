@@ -7,18 +7,18 @@ import pytest
 from buckets import control
 from buckets.configuration.access import BucketPolicy
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
-from core.errors import AccessDenied
-from replication.links import delegation_of
-from replication.principal import Principal
-from tenants import accounts
-from tenants.administration import iam
-from tenants.callers import load_caller
-from tenants.iam import delegating, entities, sessions
-from tenants.iam.actors import Actor
-from tenants.iam.models import IamRole, IamSession, ManagedPolicy
-from tenants.iam.session_tags import SessionTags
-from tenants.models import AccountUser
-from tenants.principal import signing_credential
+from objstore_core.base.errors import AccessDenied
+from objstore_core.tenants import accounts
+from objstore_core.tenants.administration import iam
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam import delegating, entities, sessions
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.models import IamRole, IamSession, ManagedPolicy
+from objstore_core.tenants.iam.session_tags import SessionTags
+from objstore_core.tenants.models import AccountUser
+from objstore_core.tenants.principal import signing_credential
+from objstore_features.replication.access.principal import Principal
+from objstore_features.replication.transfers.links import delegation_of
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot

@@ -3,10 +3,10 @@
 import pytest
 
 from buckets import control
-from objstore_cdn import consumer, registry
-from objstore_cdn.credentials import Credentials
-from objstore_cdn.models import Attachment, Purge
-from tenants import accounts
+from objstore_core.tenants import accounts
+from objstore_features.cdn import consumer, registry
+from objstore_features.cdn.credentials import Credentials
+from objstore_features.cdn.models import Attachment, Purge
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot

@@ -6,8 +6,8 @@ from django.db import transaction
 from buckets import containers, control
 from buckets.configuration.container import ContainerAcl, ContainerMetadata
 from buckets.models import Bucket
-from tenants import accounts
-from tenants.callers import load_caller
+from objstore_core.tenants import accounts
+from objstore_core.tenants.callers import load_caller
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot

@@ -8,10 +8,10 @@ import pytest
 from buckets import control
 from buckets.configuration.notifications import NotificationRule, Notifications, target_arn
 from buckets.models import Bucket
-from objstore_django import statements
-from objstore_events import checkpoint, targets
-from objstore_events.models import Checkpoint, Delivery, SavedDelivery
-from objstore_events.senders import Destination
+from objstore_core.django_helpers import statements
+from objstore_features.events import checkpoint, targets
+from objstore_features.events.models import Checkpoint, Delivery, SavedDelivery
+from objstore_features.events.senders import Destination
 from tests.support.journals import copy_changes, settle
 from tests.support.rebuilding import take_snapshot
 from tests.support.work import perform

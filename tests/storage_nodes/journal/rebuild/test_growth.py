@@ -6,10 +6,10 @@ import msgspec
 import psycopg
 import pytest
 
-from journal.rebuild import directories, server, spool, tables
-from journal.rebuild.directories import FoundShard
-from journal.rebuild.remote import RemoteDirectory
-from journal.rebuild.shards import Reconciler
+from storage_nodes.journal.rebuild import directories, server, spool, tables
+from storage_nodes.journal.rebuild.directories import FoundShard
+from storage_nodes.journal.rebuild.remote import RemoteDirectory
+from storage_nodes.journal.rebuild.shards import Reconciler
 from tests.support.drives import SealedPack
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import spill

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from core.errors import ConfigurationError
-from journal.rebuild.rebuilding import rebuild
-from objstore_django import statements
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts
 from storage_nodes.formats.shard_name import JournalName
-from tenants import accounts
+from storage_nodes.journal.rebuild.rebuilding import rebuild
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import spill, take_snapshot

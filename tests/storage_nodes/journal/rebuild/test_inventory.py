@@ -4,13 +4,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from activity import daily
-from activity.models import DailyTraffic
 from buckets import control
-from objstore_inventory import schedule
-from objstore_inventory.configuration import Report
-from objstore_inventory.models import InventoryReport
-from tenants import accounts
+from objstore_core.tenants import accounts
+from objstore_features.activity import daily
+from objstore_features.activity.models import DailyTraffic
+from objstore_features.inventory import schedule
+from objstore_features.inventory.configuration import Report
+from objstore_features.inventory.models import InventoryReport
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot

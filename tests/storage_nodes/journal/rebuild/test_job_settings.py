@@ -2,11 +2,11 @@
 
 import pytest
 
-from jobs import control
-from jobs.catalogue import DRAIN
-from jobs.enqueue import enqueue
-from jobs.models import Job, JobFamily
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import control
+from objstore_core.jobs.catalogue import DRAIN
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job, JobFamily
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot

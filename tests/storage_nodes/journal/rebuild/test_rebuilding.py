@@ -18,15 +18,15 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 
 from buckets import control
-from core import config as configuration
-from core.errors import ConfigurationError
-from journal.format import parse_header
-from journal.rebuild.rebuilding import rebuild
 from objects.maintenance import stale_uploads
-from objstore_django import statements
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts
+from storage_nodes.journal.format import parse_header
+from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.node import keyfile
 from storage_nodes.node.identity import FORMAT, IDENTITY
-from tenants import accounts
 from tests.support import session, uploads
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import spill, take_snapshot

@@ -11,18 +11,18 @@ from django_otp.oath import totp
 
 from buckets import control
 from buckets.configuration.access import BucketPolicy
-from jobs.models import Change
-from journal import queries, registry, schema, triggers
-from journal.rebuild import tables
-from objstore_django import statements
-from objstore_site import functions
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Change
+from objstore_core.tenants import accounts, second_factor
+from objstore_core.tenants.administration import iam
+from objstore_core.tenants.callers import load_caller
+from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
+from objstore_core.tenants.models import AccountUser
+from objstore_site.preparation import functions
 from storage_nodes.cluster import default_policy, policy_record
-from tenants import accounts, second_factor
-from tenants.administration import iam
-from tenants.callers import load_caller
-from tenants.iam.actors import Actor
-from tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
-from tenants.models import AccountUser
+from storage_nodes.journal import queries, registry, schema, triggers
+from storage_nodes.journal.rebuild import tables
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
@@ -33,7 +33,9 @@ def test_every_table_is_journaled_or_exempt(db):
     found = set(connection.introspection.table_names()) | set(
         connection.introspection.django_table_names()
     )
-    assert found - set(registry.BY_NAME) == set(registry.EXEMPT), "see journal/registry.py"
+    assert found - set(registry.BY_NAME) == set(registry.EXEMPT), (
+        "see storage_nodes/journal/registry.py"
+    )
     assert all(registry.EXEMPT.values())
 
 

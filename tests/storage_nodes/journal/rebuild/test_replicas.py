@@ -4,12 +4,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from core.io.streams import Whole
-from core.names import new_id
-from replication.destination_access import Writer
-from replication.manifest import Manifest
-from replication.permissions import INTERNAL
-from replication.receive import commit
+from objstore_core.base.io.streams import Whole
+from objstore_core.base.names import new_id
+from objstore_features.replication.access.destination_access import Writer
+from objstore_features.replication.access.permissions import INTERNAL
+from objstore_features.replication.formats.manifest import Manifest
+from objstore_features.replication.receiving.receive import commit
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
 

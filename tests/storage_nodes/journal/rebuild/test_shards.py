@@ -8,11 +8,11 @@ from uuid import UUID
 import psycopg
 import pytest
 
-from core.names import new_id
-from journal.rebuild.rebuilding import rebuild
-from journal.rebuild.report import Report
-from objstore_django import statements
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.rebuild.rebuilding import rebuild
+from storage_nodes.journal.rebuild.report import Report
 from tests.support.drives import CLUSTER, SealedPack
 from tests.support.journals import copy_changes
 from tests.support.packed import packed

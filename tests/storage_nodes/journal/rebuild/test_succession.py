@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from journal.rebuild.succession import Came, Went, superseded
+from storage_nodes.journal.rebuild.succession import Came, Went, superseded
 
 
 def at(second: int) -> datetime:

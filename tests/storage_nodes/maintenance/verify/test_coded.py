@@ -9,7 +9,7 @@ from uuid import UUID
 
 import pytest
 
-from core.errors import ShardCorrupt
+from objstore_core.base.errors import ShardCorrupt
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums, footer_size
 from storage_nodes.formats.shard_name import FileName

@@ -1,8 +1,8 @@
 """A large store gets new indexes from a job instead of from its migration."""
 
-from jobs.models import Job
 from objects.maintenance import indexes
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Job
 from workers.handlers.housekeeping.indexes import indexes as handler
 
 

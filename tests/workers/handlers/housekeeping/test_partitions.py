@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from jobs.catalogue import PARTITIONS
-from jobs.partitions import BY_DAY, DAYS_AHEAD
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import PARTITIONS
+from objstore_core.jobs.partitions import BY_DAY, DAYS_AHEAD
 from tests.support.nodes import wait_until
 from tests.support.work import owe
 from workers.runtime.runner import run_job

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from core import config as configuration
-from jobs.step import NotYet
+from objstore_core.base import config as configuration
+from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild, returning

@@ -5,10 +5,10 @@ from uuid import uuid4
 
 import pytest
 
-from core import config as configuration
-from jobs.catalogue import ENCODE, SCRUB
-from jobs.enqueue import enqueue
-from jobs.step import NotYet
+from objstore_core.base import config as configuration
+from objstore_core.jobs.catalogue import ENCODE, SCRUB
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet
 from storage_nodes.erasure.signature import Signature
 from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums
 from storage_nodes.maintenance import checks, layouts

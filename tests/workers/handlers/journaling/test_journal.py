@@ -9,12 +9,12 @@ import psycopg
 import pytest
 
 from buckets import control
-from core import failpoints
-from core.errors import FailpointRaised
-from journal import queries as rows
-from objstore_django import statements
+from objstore_core.base import failpoints
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts
 from storage_nodes.formats.shard_name import FileName, JournalName
-from tenants import accounts
+from storage_nodes.journal import queries as rows
 from tests.support.drives import MemoryStorage
 from tests.support.journals import (
     begin,

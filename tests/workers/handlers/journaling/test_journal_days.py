@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from journal import queries as rows
-from objstore_django import statements
+from objstore_core.django_helpers import statements
+from storage_nodes.journal import queries as rows
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes
 from tests.support.local_store import wait_for

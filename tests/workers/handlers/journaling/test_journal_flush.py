@@ -2,7 +2,7 @@
 
 import psycopg
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from tests.support.journals import begin, change, copy_changes, files, kinds, reached
 from workers.handlers.journaling import journal
 from workers.handlers.journaling.journal_flush import flush

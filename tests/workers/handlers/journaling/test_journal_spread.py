@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from core import clock
-from jobs import journal_placement
-from jobs.models import Job
-from jobs.step import NotYet
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import journal_placement
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
 from storage_nodes.cluster.fleet import AVOID_S, Avoided
 from tests.support.clock import FakeClock
 from tests.support.journals import begin, change, copy_changes, files

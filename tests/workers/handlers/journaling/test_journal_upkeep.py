@@ -6,11 +6,11 @@ from datetime import timedelta
 
 import pytest
 
-from core import clock
-from core.errors import QuorumNotMet
-from jobs.models import Job
-from jobs.step import NotYet
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import QuorumNotMet
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_name import FileName, JournalName
 from storage_nodes.maintenance import retired
 from tests.support.clock import FakeClock

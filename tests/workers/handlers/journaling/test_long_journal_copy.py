@@ -2,7 +2,7 @@
 
 import asyncio
 
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from tests.support.journals import begin, change, files, settle
 from tests.support.work import Claim
 from workers.handlers.journaling import journal

@@ -7,10 +7,10 @@ import asyncio
 import psycopg
 import pytest
 
-from journal import files as journal_files
-from objstore_django import statements
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.formats.shard_name import FileName
+from storage_nodes.journal import files as journal_files
 from tests.support.drives import MemoryStorage
 from tests.support.journals import begin, change, copy_changes, files
 from workers.handlers.journaling import journal

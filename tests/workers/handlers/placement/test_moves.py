@@ -5,11 +5,11 @@ from uuid import uuid4
 
 import pytest
 
-from core import failpoints
-from core.errors import FailpointRaised, InvalidRequest
-from jobs.models import Job
-from jobs.step import NotYet
-from objstore_django import statements
+from objstore_core.base import failpoints
+from objstore_core.base.errors import FailpointRaised, InvalidRequest
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
 from storage_nodes.cluster import draining, exposure
 from storage_nodes.cluster import drives as drive_service
 from storage_nodes.formats.shard_file import HEADER_SIZE

@@ -6,10 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from core import clock, failpoints
-from core import config as configuration
-from core.errors import FailpointRaised
-from core.names import new_id
+from objstore_core.base import clock, failpoints
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.base.names import new_id
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, orphans, retired
 from tests.support.clock import FakeClock

@@ -10,10 +10,10 @@ from uuid import UUID
 import pytest
 from django.db import connection, transaction
 
-from core import config as configuration
-from core.io import bridge
-from core.names import new_id
 from objects.maintenance import rewrite
+from objstore_core.base import config as configuration
+from objstore_core.base.io import bridge
+from objstore_core.base.names import new_id
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import aligned, record_length

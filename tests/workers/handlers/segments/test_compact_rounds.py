@@ -6,8 +6,8 @@ from uuid import UUID
 
 import pytest
 
-from core import config as configuration
-from core.errors import DriveFull
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import DriveFull
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, located
 from tests.support.sparse import coded_packs, leave, state

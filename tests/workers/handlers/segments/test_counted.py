@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from core.observability import metrics
+from objstore_core.base.observability import metrics
 from storage_nodes.maintenance import layouts
 from tests.support.coded import coded
 from tests.support.drives import ask, big

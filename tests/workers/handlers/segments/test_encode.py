@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from core import failpoints
-from core.errors import FailpointRaised
-from jobs.catalogue import ENCODE
-from jobs.enqueue import enqueue
-from jobs.models import Job
-from jobs.step import NotYet
 from objects.maintenance import rewrite
+from objstore_core.base import failpoints
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.jobs.catalogue import ENCODE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
 from storage_nodes.maintenance import layouts
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, ask, big, forget, located

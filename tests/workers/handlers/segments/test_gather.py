@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from core import failpoints
-from core.errors import FailpointRaised
-from jobs.step import NotYet
+from objstore_core.base import failpoints
+from objstore_core.base.errors import FailpointRaised
+from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts
 from tests.support.coded import payload_of

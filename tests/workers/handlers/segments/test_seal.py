@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from core.names import new_id
+from objstore_core.base.names import new_id
 from storage_nodes.maintenance import layouts
 from tests.support.drives import ask
 from tests.support.work import perform

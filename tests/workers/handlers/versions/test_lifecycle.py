@@ -11,15 +11,15 @@ from django.db.models import F
 from benchmarks.lifecycle import FILL
 from buckets import control
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
-from core import clock
-from core.errors import StaleRevision
-from core.names import random_hex
 from objects.models import Upload, Version
 from objects.services.lifecycle import selection
 from objects.services.lifecycle.actions import plan
 from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.preview import preview
-from objstore_django import statements
+from objstore_core.base import clock
+from objstore_core.base.errors import StaleRevision
+from objstore_core.base.names import random_hex
+from objstore_core.django_helpers import statements
 from tests.support.commands import run_json
 from tests.support.house import House
 from workers.handlers.versions.lifecycle import lifecycle

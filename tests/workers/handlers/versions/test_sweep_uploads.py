@@ -9,10 +9,10 @@ import pytest
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule
 from buckets.models import BucketDocument
-from core import clock
-from core.names import new_id
-from jobs.catalogue import SWEEP_UPLOADS
-from jobs.models import JobFamily
+from objstore_core.base import clock
+from objstore_core.base.names import new_id
+from objstore_core.jobs.catalogue import SWEEP_UPLOADS
+from objstore_core.jobs.models import JobFamily
 from tests.support.clock import FakeClock
 from tests.support.drives import ask
 from tests.support.work import perform

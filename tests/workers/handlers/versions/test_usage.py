@@ -8,10 +8,10 @@ import pytest
 from django.db import connection
 
 from buckets import control
-from core.names import new_id
-from jobs.catalogue import USAGE
-from objstore_django import statements
-from tenants import accounts
+from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import USAGE
+from objstore_core.tenants import accounts
 from tests.support.work import job, owe
 from workers.handlers.versions.usage import FOLD
 from workers.runtime.runner import Pace, run_job

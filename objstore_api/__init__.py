@@ -1,0 +1,1 @@
+"""The APIs and the dashboard. Each authenticates a request, calls one service and renders."""

@@ -1,0 +1,1 @@
+"""Features that build on objects and buckets, and that every API shares."""

@@ -1,0 +1,1 @@
+"""Who a replication or import acts as, and what it may read and write."""

@@ -1,0 +1,1 @@
+"""Remote stores: registering them, claiming their buckets, and calling them."""

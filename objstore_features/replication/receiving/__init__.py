@@ -1,0 +1,1 @@
+"""Receiving replicas and imported versions, and committing them."""

@@ -1,0 +1,1 @@
+"""Sending a link's backlog to its destination, and comparing both sides."""

@@ -1,0 +1,1 @@
+"""Links, their backlog, and the transfers that are in flight."""

@@ -1,0 +1,1 @@
+"""Preparing a store's database before its processes start."""

@@ -1,0 +1,1 @@
+"""Tests of a namespace of several cells."""

@@ -1,0 +1,1 @@
+"""The APIs and a store in the test's own process, and clients of them."""
