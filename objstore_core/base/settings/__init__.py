@@ -1,3 +1,1 @@
-"""How settings are read: values, files, flags and their precedence. `objstore_core.base.config`
-lists them.
-"""
+"""Which settings exist, and how they are read: values, files, flags and their precedence."""

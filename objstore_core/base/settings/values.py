@@ -1,6 +1,6 @@
 """How a setting is written: parsers from text to value, each refusing with a sentence.
 
-Here: sizes, numbers, ports, lists. Not here: which settings exist (objstore_core.base.config).
+Here: sizes, numbers, ports, lists. Not here: which settings exist (`sections`).
 """
 
 from __future__ import annotations
