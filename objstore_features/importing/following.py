@@ -10,8 +10,9 @@ from django.db import transaction
 
 from objstore_core.base import clock
 from objstore_core.jobs.step import NotYet
-from objstore_features.importing.run import Importer, list_buckets
+from objstore_features.importing.run import Importer
 from objstore_features.importing.services import Services
+from objstore_features.importing.source import list_buckets
 from objstore_features.replication.errors import reason_of
 from objstore_features.replication.formats.inventory import Report
 from objstore_features.replication.models import Import

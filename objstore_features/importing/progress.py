@@ -10,7 +10,7 @@ from objstore_core.base import clock
 from objstore_core.base.wording import counted
 from objstore_core.jobs import passes
 from objstore_core.jobs.models import Job, JobDone
-from objstore_features.importing.run import describe
+from objstore_features.importing.description import describe
 from objstore_features.replication.models import Import
 
 _BAR_EVERY_S = 1.0

@@ -7,7 +7,7 @@ from typing import Any
 from objstore_core.jobs.catalogue import IMPORT, IMPORT_PASSES
 from objstore_core.jobs.models import FAILED, PAUSED, Job, JobFamily
 from objstore_features.importing import following
-from objstore_features.importing.run import describe
+from objstore_features.importing.description import describe
 from objstore_features.replication.models import Import
 
 STATES = ("running", "following", "finishing", "paused", "failed", "cancelled", "finished")

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.jobs.models import Job
 from objstore_features.events import importing as notifications
-from objstore_features.importing import run
+from objstore_features.importing import starting
 from objstore_features.importing.services import Services
 from objstore_features.namespace import membership
 from objstore_features.replication.models import Import
@@ -33,9 +33,7 @@ def start(
     identities_file: bytes | None = None,
     **flags: bool,
 ) -> tuple[Import, Job]:
-    """`objstore_features.importing.run.start`, which brings identities only in the
-    directory cell.
-    """
+    """`starting.start`, which brings identities only in the directory cell."""
     if identities_file is not None or flags.get("identities"):
         _require_directory()
-    return run.start(remote, buckets, tenant, actor, identities_file=identities_file, **flags)
+    return starting.start(remote, buckets, tenant, actor, identities_file=identities_file, **flags)

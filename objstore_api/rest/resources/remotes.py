@@ -21,7 +21,7 @@ from objstore_api.rest.pagination import PageQuery, page_of, paginate
 from objstore_api.rest.router import route
 from objstore_api.rest.serializers import Shape
 from objstore_api.rest.views import ApiView
-from objstore_features.importing import run as importing
+from objstore_features.importing import source
 from objstore_features.importing.status import STATES, status
 from objstore_features.namespace.importing import start
 from objstore_features.replication.models import Import, Remote
@@ -190,7 +190,7 @@ class RemoteBucketsView(ApiView):
     @extend_schema(summary="List a remote's buckets", responses=RemoteBucketsSerializer)
     def get(self, request: Request, name: str) -> Response:
         """Ask the remote which buckets an import could copy."""
-        return Response({"buckets": importing.source_buckets(remotes.find(name))})
+        return Response({"buckets": source.source_buckets(remotes.find(name))})
 
 
 @route("imports")

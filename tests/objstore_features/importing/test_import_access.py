@@ -10,8 +10,7 @@ from objstore_core.base.errors import AccessDenied, AccountProblem
 from objstore_core.base.io import bridge
 from objstore_core.tenants.iam import delegating
 from objstore_core.tenants.models import Tenant
-from objstore_features.importing import run as importing
-from objstore_features.importing import settings
+from objstore_features.importing import settings, starting
 from objstore_features.importing.versions import Copy, RemoteVersion
 from objstore_features.replication.access.principal import Principal
 from objstore_features.replication.errors import reason_of
@@ -94,4 +93,4 @@ def test_nothing_is_imported_for_a_suspended_tenant(api):
     remote = Remote.objects.create(name=api.tenant.name, secret=b"", is_objstore=False)
     Tenant.objects.filter(id=api.tenant.id).update(suspended=True)
     with pytest.raises(AccountProblem):
-        importing.start(remote.name, [], api.tenant.name, "test")
+        starting.start(remote.name, [], api.tenant.name, "test")

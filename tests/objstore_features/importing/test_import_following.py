@@ -8,7 +8,8 @@ import pytest
 from buckets.models import Bucket
 from objstore_core.base.names import random_hex
 from objstore_core.jobs.step import NotYet
-from objstore_features.importing import run as importing
+from objstore_features.importing import starting
+from objstore_features.importing.description import describe
 from objstore_features.replication.sending.report_text import report_text
 from tests.objstore_features.importing.test_import_identities import EMPTY, archive
 from tests.support.in_process.boto import read
@@ -34,11 +35,11 @@ def name():
 @pytest.fixture
 def one_pass(api, far, name):
     def one_pass(**mode):
-        run, _ = importing.start(far[2], [name], api.tenant.name, "test", **mode)
+        run, _ = starting.start(far[2], [name], api.tenant.name, "test", **mode)
         with suppress(NotYet):
             list(import_passes(str(run.id), None, None))
         run.refresh_from_db()
-        return importing.describe(run)
+        return describe(run)
 
     return one_pass
 
@@ -106,10 +107,10 @@ def test_a_repeated_finish_keeps_the_scope_and_says_that_a_file_is_old(api, far,
     first = one_pass(finish=True)
     assert (first["problems"], "earlier file" in str(first["findings"])) == ({"note": 1}, True)
 
-    again, _ = importing.start(far[2], [], None, "test", finish=True)
+    again, _ = starting.start(far[2], [], None, "test", finish=True)
     list(import_passes(str(again.id), None, None))
 
     again.refresh_from_db()
     assert (again.buckets, again.tenant) == ([name], api.tenant)
-    assert importing.describe(again)["findings"] == first["findings"]
+    assert describe(again)["findings"] == first["findings"]
     assert one_pass(finish=True, identities_file=archive(EMPTY))["findings"] == []

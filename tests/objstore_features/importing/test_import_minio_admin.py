@@ -14,7 +14,7 @@ from objstore_core.base.errors import InvalidRequest
 from objstore_core.tenants.models import AccessKey
 from objstore_features.events.models import EventTarget
 from objstore_features.importing import unlisted
-from objstore_features.importing.run import describe
+from objstore_features.importing.description import describe
 from objstore_features.namespace import importing
 from objstore_features.replication.models import Import
 from objstore_features.replication.sending.report_text import differs

@@ -13,8 +13,7 @@ from objects.models import Upload
 from objstore_core.base import clock
 from objstore_core.base.names import random_hex
 from objstore_core.jobs.step import NotYet
-from objstore_features.importing import copying
-from objstore_features.importing import run as importing
+from objstore_features.importing import copying, starting
 from objstore_features.replication.models import ImportItem
 from objstore_features.replication.peers import remote_client
 from tests.support.front import dripping, endless, error
@@ -53,7 +52,7 @@ class Source:
         self.minio.put_object(Bucket=bucket or self.bucket, Key=key, Body=body)
 
     def start(self, *others):
-        self.run, _ = importing.start(self._remote, [self.bucket, *others], self._tenant, "test")
+        self.run, _ = starting.start(self._remote, [self.bucket, *others], self._tenant, "test")
         return str(self.run.id)
 
     def finish(self):

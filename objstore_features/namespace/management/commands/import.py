@@ -11,7 +11,7 @@ from objstore_core.base.errors import StoreError
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import ACTOR, StoreCommand, table
 from objstore_features.importing import iam_export, progress
-from objstore_features.importing.run import describe
+from objstore_features.importing.description import describe
 from objstore_features.namespace.importing import start
 from objstore_features.replication.sending.report_text import DIFFERS, differs, report_text
 
