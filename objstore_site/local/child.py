@@ -27,7 +27,7 @@ KILLED_WITHIN_S = 2.0
 LOG_KEPT = 64 << 20
 _ERROR = re.compile(r'^\w*(Error|Exception)\b|"level":"(error|critical)"|cannot|refused')
 # What names the class of an error whose sentence is meant for people.
-_CLASS = re.compile(r"^(core\.errors\.\w+: \w+|CommandError): ")
+_CLASS = re.compile(r"^(objstore_core\.base\.errors\.\w+: \w+|CommandError): ")
 _TRACEBACK = "Traceback (most recent call last):"
 
 
