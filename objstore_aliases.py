@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
     from types import CodeType, ModuleType
 
+_COMMANDS = "objstore_site.management.commands"
 _REPLICATION = "objstore_features.replication"
 
 # A module moves with its package unless it is listed. A listed module's package has its new name.
@@ -47,6 +48,10 @@ MOVED = {
     "objstore_site.functions": "objstore_site.preparation.functions",
     "objstore_site.ha": "objstore_site.failover",
     "objstore_site.failover.recovery": "objstore_site.recovery.lost_database",
+    "buckets.management.commands.bucket": f"{_COMMANDS}.bucket",
+    "objstore_features.namespace.management.commands.bucket": f"{_COMMANDS}.bucket",
+    "storage_nodes.management.commands.cluster": f"{_COMMANDS}.cluster",
+    "objstore_core.tenants.management.commands.key": f"{_COMMANDS}.key",
     f"{_REPLICATION}.importing": "objstore_features.importing",
     **{
         f"{_REPLICATION}.{module}": f"{_REPLICATION}.{group}.{module}"

@@ -1,4 +1,4 @@
-"""`manage.py bucket create|delete|list|show|set`."""
+"""`objstore bucket create|delete|list|show|set|move`."""
 
 from __future__ import annotations
 
@@ -7,17 +7,19 @@ from typing import Any
 from django.core.management.base import CommandError
 from django.db import transaction
 
-from buckets import control
+from buckets import control, directory
 from buckets.management import protection
-from buckets.models import FAST, STRICT, Bucket
+from buckets.models import FAST, STRICT, Bucket, NamespaceEntry
 from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidArgument
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.tenants import accounts, limits
 from objstore_core.tenants.management import limit_options
+from objstore_features.namespace import membership, placing, status
 
 
 class Command(NounCommand):
-    help = "Create, delete and list buckets, and set their storage, encryption, lock and limits."
+    help = "Create, delete, list and move buckets, and set their storage, protection and limits."
 
     def verbs(self) -> None:
         create = self.verb("create", self.create, "Create a bucket.")
@@ -58,6 +60,19 @@ class Command(NounCommand):
         )
         protection.add_options(setting)
         limit_options.add_options(setting)
+        setting.add_argument(
+            "--standby", metavar="CELL", help="Keep a copy in this cell of the namespace; or none."
+        )
+        move = self.verb("move", self.move, "Move a bucket to another cell, in the background.")
+        move.add_argument("name", metavar="NAME", help="The bucket's name.")
+        what = move.add_mutually_exclusive_group(required=True)
+        what.add_argument("--to", metavar="CELL", help="The new home.")
+        what.add_argument("--cancel", action="store_true", help="Stop a move before its switch.")
+        move.add_argument(
+            "--ignore-ties",
+            action="store_true",
+            help="Move it although it works with other buckets of its cell.",
+        )
 
     @transaction.atomic
     def create(self, options: Options) -> Answer:
@@ -78,21 +93,52 @@ class Command(NounCommand):
         return {"name": options["name"], "deleted": True}
 
     def list(self, options: Options) -> Answer:
+        """Other cells' buckets have only what the directory knows of them."""
         buckets = Bucket.objects.select_related("tenant").order_by("name")
         if options["tenant"]:
             buckets = buckets.filter(tenant=accounts.find_tenant(options["tenant"]))
-        return [_line(bucket) for bucket in buckets.iterator()]
+        lines = [_line(bucket) for bucket in buckets.iterator()]
+        if (here := membership.load()) is None:
+            return lines
+        own = {line["name"]: line for line in lines}
+        entries = directory.listed().select_related("tenant").order_by("name")
+        if options["tenant"]:
+            entries = entries.filter(tenant=accounts.find_tenant(options["tenant"]))
+        unknown = dict.fromkeys(("versioning", "storage_policy", "ack"))
+        return [
+            {"name": entry.name, "tenant": entry.tenant.name, "region": entry.region, **unknown}
+            | (own.get(entry.name, {}) if entry.cell == here.cell else {})
+            | {"created": entry.created, "cell": entry.cell, "standby": entry.standby or None}
+            for entry in entries.iterator()
+            if isinstance(entry, NamespaceEntry)
+        ]
 
     def show(self, options: Options) -> Answer:
         bucket = _find(options["name"])
         documents = {one.kind: one.body for one in bucket.documents.order_by("kind")}
-        return {
+        shown = {
             **_details(bucket.name),
             "documents": documents if options["json"] else list(documents),
         }
+        return shown if membership.load() is None else {**shown, **_placement(options)}
+
+    def move(self, options: Options) -> Answer:
+        if options["cancel"]:
+            placing.cancel_move(options["name"], ACTOR)
+        else:
+            placing.move_bucket(options["name"], options["to"], ACTOR, options["ignore_ties"])
+        return _placement(options)
+
+    def set(self, options: Options) -> Answer:
+        if (standby := options["standby"]) is None:
+            return self._set_own(options)
+        if self.has_settings(options):
+            raise InvalidArgument("Give --standby without other settings.")
+        placing.set_standby(options["name"], None if standby == "none" else standby, ACTOR)
+        return _placement(options)
 
     @transaction.atomic
-    def set(self, options: Options) -> Answer:
+    def _set_own(self, options: Options) -> Answer:
         given = {name: options[name] for name in ("storage_policy", "ack") if options[name]}
         new_limits = limit_options.changes(options)
         if not self.has_settings(options):
@@ -132,3 +178,15 @@ def _line(bucket: Bucket) -> dict[str, Any]:
         "ack": bucket.ack,
         "created": bucket.created,
     }
+
+
+def _placement(options: Options) -> dict[str, Any]:
+    found = status.of_bucket(options["name"])
+    found = {"name": found.pop("bucket"), **found}
+    if not options["json"]:
+        found["mirrors"] = [
+            f"{one['purpose']} to {one['cell']}: {one['state']}, {one['pending_items']} pending"
+            + (f" ({one['last_error']})" if one["last_error"] else "")
+            for one in found["mirrors"]
+        ]
+    return found

@@ -1,7 +1,9 @@
-"""`manage.py cluster`: the storage commands, and those that set up hosts."""
+"""`objstore cluster`: the storage commands, and those that set up hosts."""
 
 import socket
+from argparse import BooleanOptionalAction
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any, cast
 
 from django.core.management.base import CommandError
@@ -10,25 +12,28 @@ from buckets import default_policy
 from objects.services.tiers import verification
 from objects.tiers.registered import remote_names
 from objstore_core.base.config import config
-from objstore_core.django_helpers.commands import ACTOR, Answer, Options
+from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
+from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
 from objstore_site.failover import selection
 from objstore_site.failover.site import Site
 from objstore_site.hosts import commands, joining, membership, proxy_config, service
 from objstore_site.local.complaint import Complaint
+from storage_nodes.cluster import registration, space
+from storage_nodes.cluster import status_text as cluster_text
+from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
-from storage_nodes.management.commands import cluster
 from storage_nodes.models import Node
+from storage_nodes.node import added_drives, system_disk
+from storage_nodes.policy import DEFAULT_GROUP
 
 
-class Command(cluster.Command):
+class Command(NounCommand):
     help = "Show cluster status, add hosts, set the default policy, verify data and reclaim space."
+    _verdict = ""
 
     def verbs(self) -> None:
-        super().verbs()
-        remote = self._verbs.choices["verify"].add_mutually_exclusive_group()
-        remote.add_argument("--tier", metavar="CLASS", help="verify only this remote tier")
-        remote.add_argument("--no-remote", action="store_true", help="do not read remote tiers")
+        self._declare_storage_verbs()
         self.verb(
             "default-policy", self.default_policy, "Show or set the storage policy of new buckets."
         ).add_argument("policy", nargs="?", help="ec-K-M or rep-N; auto lets the store choose")
@@ -58,11 +63,57 @@ class Command(cluster.Command):
         commands.declare(self)
         proxy_config.declare(self)
 
+    def _declare_storage_verbs(self) -> None:
+        status = self.verb(
+            "status", self.status, "Show fault tolerance, capacity, zones, nodes and drives."
+        )
+        status.add_argument(
+            "--scan", action="store_true", help="scan all segments instead of using the last survey"
+        )
+        register = self.verb(
+            "register", self.register, "Register a node on this host and format its new drives."
+        )
+        register.add_argument("name", help="name of the node")
+        register.add_argument("--zone", required=True, help="failure domain of the node")
+        register.add_argument("--address", required=True, help="http://HOST:PORT for other hosts")
+        register.add_argument(
+            "--socket", type=Path, help="Unix socket path; derived from the node name by default"
+        )
+        register.add_argument(
+            "--drives",
+            nargs="+",
+            type=Path,
+            required=True,
+            metavar="DIR",
+            help="One directory for each disk.",
+        )
+        register.add_argument("--group", default=DEFAULT_GROUP, help="group of the new drives")
+        verify = self.verb(
+            "verify",
+            self.verify,
+            "Verify every stored block. Exits with status 3 if verification fails.",
+        )
+        verify_command.arguments(verify)
+        remote = verify.add_mutually_exclusive_group()
+        remote.add_argument("--tier", metavar="CLASS", help="verify only this remote tier")
+        remote.add_argument("--no-remote", action="store_true", help="do not read remote tiers")
+        reclaim = self.verb(
+            "reclaim", self.reclaim, "Free all reclaimable space and empty the trash."
+        )
+        reclaim.add_argument(
+            "--wait",
+            action=BooleanOptionalAction,
+            default=True,
+            help="show progress until it is done",
+        )
+
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             super().handle(*args, **options)
         except (Complaint, OSError) as error:
             raise CommandError(str(error)) from None
+        if self._verdict:
+            raise CommandError(self._verdict, returncode=verify_command.NOT_WHOLE)
 
     def status(self, options: Options) -> Answer:
         return service.status(options)
@@ -73,8 +124,8 @@ class Command(cluster.Command):
         found: dict[str, Any] = {"whole": True}
         if options["tier"] is None:
             if is_partial or options["no_remote"] or not tiers:
-                return super().verify(options)
-            found = cast(dict[str, Any], super().verify({**options, "json": True}))
+                return self._verify_drives(options)
+            found = cast(dict[str, Any], self._verify_drives({**options, "json": True}))
         elif is_partial:
             raise CommandError("--tier cannot be combined with --drive or --segment.")
         elif options["tier"].upper() not in tiers:
@@ -94,6 +145,43 @@ class Command(cluster.Command):
             return found
         drives = [] if options["tier"] else [verify_text.page(found)]
         return "\n".join(remote.lines() + drives)
+
+    def _verify_drives(self, options: Options) -> Answer:
+        found = verify_command.run(options, self._write_over if self.stderr.isatty() else None)
+        self._verdict = "" if found["whole"] else verify_text.verdict(found)
+        return found if options["json"] else verify_text.page(found)
+
+    def _write_over(self, line: str) -> None:
+        """Onto the terminal, without a new line."""
+        self.stderr.write(line, str, ending="")
+        self.stderr.flush()
+
+    def register(self, options: Options) -> Answer:
+        name = options["name"]
+        found = registration.register_node(
+            zone=options["zone"],
+            name=name,
+            address=options["address"],
+            socket=options["socket"] or config().nodes.socket_dir / f"{name}.sock",
+            drives=options["drives"],
+            must_exist=True,
+            group=options["group"],
+        )
+        state = config().home / "nodes" / name
+        state.mkdir(parents=True, exist_ok=True)
+        for path in found.drives:
+            added_drives.record(state, Path(path))
+            if warning := system_disk.warning(Path(path)):
+                self.stderr.write(warning)
+        return {"node": found.node, "drives": found.drives, "missing": found.missing}
+
+    def reclaim(self, options: Options) -> Answer:
+        job = space.reclaim(actor=ACTOR)
+        if not options["wait"]:
+            return {"job": job.id}
+        wait_with_progress(job)
+        usage = space.usage()
+        return usage if options["json"] else cluster_text.space_line(usage)
 
     def default_policy(self, options: Options) -> Answer:
         if options["policy"] is not None:
