@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import Protocol, cast
 
-from django.conf import settings
 from django.db.models import Exists, OuterRef, QuerySet
 
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
 from objstore_core.base.errors import ServiceUnavailable
-from objstore_core.django_helpers import statements
+from objstore_core.django_helpers import interfaces, statements
 
 # The kind of the document that holds the role. A bucket without one is an ordinary, writable home.
 ROLE = "cell_role"
@@ -47,7 +45,7 @@ def joined() -> Directory | None:
     """None unless this cell belongs to a namespace."""
     if not statements.one("SELECT EXISTS (SELECT FROM namespace)"):
         return None
-    return cast("Directory", import_module(settings.NAMESPACE_DIRECTORY))
+    return cast("Directory", interfaces.NAMESPACE_DIRECTORY.load())
 
 
 def listed() -> QuerySet[Bucket] | QuerySet[NamespaceEntry]:

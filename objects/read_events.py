@@ -18,9 +18,7 @@ from uuid import UUID
 
 import orjson
 import psycopg
-from django.conf import settings
 from django.db import DatabaseError
-from django.utils.module_loading import import_string
 from redis.exceptions import RedisError
 
 from buckets.values import BucketView
@@ -29,6 +27,7 @@ from objstore_core.base import clock, request_context
 from objstore_core.base.errors import StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_core.django_helpers import interfaces
 
 if TYPE_CHECKING:
     from redis.asyncio import Redis
@@ -122,7 +121,7 @@ class ReadEvents:
         if not reads:
             return
         try:
-            await self._control(lambda: import_string(settings.QUEUE_READ_EVENTS)(reads))
+            await self._control(lambda: interfaces.QUEUE_READ_EVENTS.load()(reads))
         except (StoreError, DatabaseError, psycopg.Error) as error:
             metrics.read_events_dropped.add(by=len(reads))
             log.warning("Could not queue the events of reads", extra={"why": str(error)})

@@ -45,7 +45,7 @@ INSTALLED_APPS = [
     "objstore_core.tenants",
     "storage_nodes",
     "objstore_core.kms",
-    "objstore_features.namespace",  # before buckets, whose command it extends
+    "objstore_features.namespace",
     "buckets",
     "objects",
     "storage_nodes.journal",
@@ -58,6 +58,7 @@ INSTALLED_APPS = [
     "workers",
 ]
 
+# The implementations of `objstore_core.django_helpers.interfaces`.
 POSTGRES_INSTALLATION = "objstore_site.recovery.installation.LocalInstallation"
 CLUSTER_MEMBERS = "objstore_site.failover.overview.current"
 QUEUE_READ_EVENTS = "objstore_features.events.reads.queue"

@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from importlib import import_module
 from typing import Any, Protocol, cast
 from uuid import UUID
-
-from django.conf import settings
 
 from objects.access.copies import Source
 from objects.access.requester import Requester
@@ -17,6 +14,7 @@ from objects.store import Store
 from objects.values.envelope import EncryptionRequest
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.ranges import ByteRange
+from objstore_core.django_helpers import interfaces
 
 _ELSEWHERE = """
 SELECT name, cell FROM namespace_bucket
@@ -78,4 +76,4 @@ async def has_bucket(store: Store, name: str) -> bool:
 
 
 def connect() -> OtherCells:
-    return cast("OtherCells", import_module(settings.NAMESPACE_OBJECTS))
+    return cast("OtherCells", interfaces.NAMESPACE_OBJECTS.load())

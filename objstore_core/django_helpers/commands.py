@@ -15,7 +15,6 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from django.conf import settings
 from django.core.management.base import (
     BaseCommand,
     CommandError,
@@ -23,13 +22,13 @@ from django.core.management.base import (
     DjangoHelpFormatter,
 )
 from django.db import OperationalError, ProgrammingError
-from django.utils.module_loading import import_string
 from psycopg.errors import UndefinedFunction, UndefinedTable
 
 from objstore_core.base.errors import StoreError
 from objstore_core.base.names import new_id
 from objstore_core.base.request_context import RequestContext, acting_as
 from objstore_core.base.version import VERSION
+from objstore_core.django_helpers import interfaces
 
 # Whom the audit trail names for what a command does.
 ACTOR = "command line"
@@ -89,7 +88,7 @@ class NounCommand(StoreCommand):
         noun = type(self).__module__.rpartition(".")[2]
         try:
             with acting_as(command_context(f"{noun} {options['verb']}")):
-                output = import_string(settings.COMMAND_RUNNER)(self, noun, options)
+                output = interfaces.COMMAND_RUNNER.load()(self, noun, options)
         except StoreError as why:
             raise CommandError(why.message) from None
         except UnicodeEncodeError:

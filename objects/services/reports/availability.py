@@ -10,14 +10,11 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from django.conf import settings
-from django.utils.module_loading import import_string
-
 from buckets.models import FAST, STRICT, Bucket
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
 from objstore_core.base.wording import counted
-from objstore_core.django_helpers import statements
+from objstore_core.django_helpers import interfaces, statements
 from storage_nodes.cluster import default_policy, survey
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.members import Members, Mode, Problem
@@ -84,7 +81,7 @@ def members_to_dict(members: Members) -> dict[str, Any]:
 
 def current(stored: dict[str, Any] | None = None) -> Availability:
     """`stored` is a fresh `exposure.of_store()`; the default is that of the last survey."""
-    members: Members = import_string(settings.CLUSTER_MEMBERS)()
+    members: Members = interfaces.CLUSTER_MEMBERS.load()()
     fails_over, reason = members.host_loss()
     if fails_over is False:
         return Availability(

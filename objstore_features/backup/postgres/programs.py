@@ -14,12 +14,10 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from django.conf import settings
-from django.utils.module_loading import import_string
-
 from objstore_core.base import clock
 from objstore_core.base.config import environment
 from objstore_core.base.errors import BackupError, BackupToolFailed
+from objstore_core.django_helpers import interfaces
 from objstore_features.backup.destinations.base import Check
 
 _POLL_S = 0.5
@@ -42,7 +40,7 @@ class Installation(Protocol):
 
 
 def installation() -> Installation:
-    found: Installation = import_string(settings.POSTGRES_INSTALLATION)()
+    found: Installation = interfaces.POSTGRES_INSTALLATION.load()()
     return found
 
 
