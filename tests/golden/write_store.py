@@ -18,7 +18,7 @@ from pathlib import Path
 import psycopg
 
 from objstore_site.local import programs
-from tests.support.accounts import patient_client
+from tests.s3.accounts import patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 JOURNALED = """

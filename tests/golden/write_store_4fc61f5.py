@@ -24,7 +24,7 @@ import psycopg
 
 from objstore_site.local import programs
 from tests.golden.write_store import JOURNALED
-from tests.support.accounts import patient_client
+from tests.s3.accounts import patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 ADDRESS = "127.79.0.1"
