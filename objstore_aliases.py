@@ -19,61 +19,145 @@ if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
     from types import CodeType, ModuleType
 
-_COMMANDS = "objstore_site.management.commands"
-_REPLICATION = "objstore_features.replication"
+# `OLD -> NEW` renames a module, or a package with all that is in it. `OLD -> NEW: a b` moves the
+# modules a and b from one package to another. Within OLD, a renamed package has its new name.
+_TABLE = """
+# Paths of 0.3.0
+activity -> objstore_features.activity
+core -> objstore_core.base
+dashboard -> objstore_api.dashboard
+jobs -> objstore_core.jobs
+journal -> storage_nodes.journal
+kms -> objstore_core.kms
+objstore_backup -> objstore_features.backup
+objstore_cdn -> objstore_features.cdn
+objstore_django -> objstore_core.django_helpers
+objstore_events -> objstore_features.events
+objstore_graphql -> objstore_api.graphql
+objstore_imports -> objstore_core.base
+objstore_inventory -> objstore_features.inventory
+objstore_namespace -> objstore_features.namespace
+objstore_select -> objects.select
+objstore_swift -> objstore_api.swift
+replication -> objstore_features.replication
+rest -> objstore_api.rest
+s3 -> objstore_api.s3
+tenants -> objstore_core.tenants
+buckets.management.commands -> objstore_site.management.commands: bucket
+objstore_core.tenants.management.commands -> objstore_site.management.commands: key
+objstore_features.namespace.management.commands -> objstore_site.management.commands: bucket
+objstore_features.replication -> objstore_features.replication.access: destination_access permissions principal
+objstore_features.replication -> objstore_features.replication.access: source_access
+objstore_features.replication -> objstore_features.replication.configuration: bucket_links rules
+objstore_features.replication -> objstore_features.replication.formats: batch_format framing inventory manifest
+objstore_features.replication -> objstore_features.replication.formats: protection
+objstore_features.replication -> objstore_features.replication.peers: claims remote_client remotes unknown_elements
+objstore_features.replication -> objstore_features.replication.receiving: protocol receive staging
+objstore_features.replication -> objstore_features.replication.sending: admission compare large_objects ordering
+objstore_features.replication -> objstore_features.replication.sending: report_text sender
+objstore_features.replication -> objstore_features.replication.transfers: backlog changes links pump resync
+objstore_features.replication -> objstore_features: importing
+objstore_site -> objstore_site.preparation: functions
+objstore_site.backups -> objstore_site.recovery
+objstore_site.failover.recovery -> objstore_site.recovery.lost_database
+objstore_site.ha -> objstore_site.failover
+storage_nodes.management.commands -> objstore_site.management.commands: cluster
 
-# A module moves with its package unless it is listed. A listed module's package has its new name.
-MOVED = {
-    "activity": "objstore_features.activity",
-    "core": "objstore_core.base",
-    "dashboard": "objstore_api.dashboard",
-    "jobs": "objstore_core.jobs",
-    "journal": "storage_nodes.journal",
-    "kms": "objstore_core.kms",
-    "objstore_backup": "objstore_features.backup",
-    "objstore_cdn": "objstore_features.cdn",
-    "objstore_django": "objstore_core.django_helpers",
-    "objstore_events": "objstore_features.events",
-    "objstore_graphql": "objstore_api.graphql",
-    "objstore_imports": "objstore_core.base",
-    "objstore_inventory": "objstore_features.inventory",
-    "objstore_namespace": "objstore_features.namespace",
-    "objstore_select": "objects.select",
-    "objstore_swift": "objstore_api.swift",
-    "replication": _REPLICATION,
-    "rest": "objstore_api.rest",
-    "s3": "objstore_api.s3",
-    "tenants": "objstore_core.tenants",
-    "objstore_site.backups": "objstore_site.recovery",
-    "objstore_site.functions": "objstore_site.preparation.functions",
-    "objstore_site.ha": "objstore_site.failover",
-    "objstore_site.failover.recovery": "objstore_site.recovery.lost_database",
-    "buckets.management.commands.bucket": f"{_COMMANDS}.bucket",
-    "objstore_features.namespace.management.commands.bucket": f"{_COMMANDS}.bucket",
-    "storage_nodes.management.commands.cluster": f"{_COMMANDS}.cluster",
-    "objstore_core.tenants.management.commands.key": f"{_COMMANDS}.key",
-    f"{_REPLICATION}.importing": "objstore_features.importing",
-    **{
-        f"{_REPLICATION}.{module}": f"{_REPLICATION}.{group}.{module}"
-        for group, modules in {
-            "access": ("destination_access", "permissions", "principal", "source_access"),
-            "configuration": ("bucket_links", "rules"),
-            "formats": ("batch_format", "framing", "inventory", "manifest", "protection"),
-            "peers": ("claims", "remote_client", "remotes", "unknown_elements"),
-            "receiving": ("protocol", "receive", "staging"),
-            "sending": (
-                "admission",
-                "compare",
-                "large_objects",
-                "ordering",
-                "report_text",
-                "sender",
-            ),
-            "transfers": ("backlog", "changes", "links", "pump", "resync"),
-        }.items()
-        for module in modules
-    },
-}
+# Paths of 0.1.0 and 0.2.0
+django_common -> objstore_core.django_helpers
+events -> objstore_features.events
+buckets.views -> buckets.values
+objects -> objects.access: authorization
+objects -> objects.ingest: digests hashed_together intake
+objects -> objects.maintenance: rewrite stale_uploads
+objects -> objects.metadata: commits extents found identities long_lists lookup outcomes queries
+objects -> objects.services.listings: listing
+objects -> objects.services.multipart_uploads: assembly multipart uploads
+objects -> objects.services.versions: delete durability read tagging write
+objects -> objects.services: copy lifecycle
+objects -> objects.values: conditions draft validation wire
+objects.access_logs -> objects.services.access_logs: delivery targets
+objects.access_logs.batches -> objects.services.batches.batch_log
+objects.encryption -> objects.values: chunks envelope
+objects.encryption.headers -> objects.values.encryption_headers
+objects.ingest -> objects.values: draft
+objects.locking -> objects.services.versions
+objects.metadata -> objects.values: wire
+objects.services -> objects.access: requester
+objects.services -> objects.engine: owners quotas version_bodies
+objects.services -> objects.services.batches: batch batch_jobs batch_plan batch_prefix
+objects.services -> objects.services.listings: history listing search search_query
+objects.services -> objects.services.multipart_uploads: assembly concurrent_upload multipart uploads
+objects.services -> objects.services.reports: durability_report simulation usage
+objects.services -> objects.services.versions: delete durability read tagging write
+objects.services.versions.service -> objects.services.versions.locking
+objects.services.versions.state -> objects.values.lock_state
+objects.tiers -> objects.services.tiers: control moves restore
+objects.tiers.state -> objects.values.tier_state
+objstore_api.dashboard.api -> objstore_api.rest.in_process
+objstore_api.s3 -> objects.values: conditions
+objstore_api.s3 -> objstore_api.s3.auth: gate judgement
+objstore_api.s3 -> objstore_api.s3.handlers: described drafts
+objstore_api.s3 -> objstore_api.s3.http: behind_head connection connections exchange raw_target unsent
+objstore_api.s3 -> objstore_api.s3.request: bodies body chunked framing hoisted paging subject target
+objstore_api.s3 -> objstore_api.s3.shapes: xml
+objstore_api.s3 -> objstore_core.base.io: unannounced
+objstore_api.s3.access_log -> objstore_core.base.observability.request_log
+objstore_api.s3.health -> objects.services.reports.readiness
+objstore_api.s3.request_headers -> objstore_api.s3.request.headers
+objstore_api.s3.worker.access_log -> objstore_core.base.observability.request_log
+objstore_api.s3.worker.health -> objects.services.reports.readiness
+objstore_core.base -> objstore_core.base.db: coalesce conninfo prepared
+objstore_core.base -> objstore_core.base.hashing: checksums md5 md5_kernel
+objstore_core.base -> objstore_core.base.io: bridge descriptors files linux malloc streams
+objstore_core.base -> objstore_core.base.observability: logs metrics
+objstore_core.base -> objstore_core.base.signing: sigv4 sigv4_claim sigv4_client
+objstore_core.base.database -> objstore_core.base.db.pools
+objstore_core.base.hands -> objstore_core.base.io.threads
+objstore_core.base.settings_text -> objstore_core.base.settings.values
+objstore_core.jobs -> objstore_core.django_helpers: admin_base admin_lists statements trail
+objstore_core.jobs.command_output -> objstore_core.django_helpers.commands
+objstore_core.tenants.views -> objstore_core.tenants.values
+objstore_features.replication.management.commands -> objstore_features.namespace.management.commands: import
+objstore_site -> objstore_site.console: peers questions web
+objstore_site -> objstore_site.processes: gateway metrics_port safety usable
+objstore_site -> storage_nodes.journal: rebuild
+storage_nodes -> storage_nodes.cluster: fleet health inventory placement redundancy registration tolerance
+storage_nodes -> storage_nodes.erasure: _isal coded_layout coding striping
+storage_nodes -> storage_nodes.formats: pack_format shard_file shard_name
+storage_nodes -> storage_nodes.maintenance: coded_space copies encoder garbage gather layouts orphans rebuild retired
+storage_nodes -> storage_nodes.maintenance: returning verify
+storage_nodes -> storage_nodes.read: damage race reader shard_reads stream window
+storage_nodes -> storage_nodes.write: batches coded_sink fanout own_segments pack pack_copies packs segment_writer
+storage_nodes -> storage_nodes.write: staged_sink
+storage_nodes.cluster_text -> storage_nodes.cluster.status_text
+storage_nodes.journal_files -> storage_nodes.journal.files
+storage_nodes.journal_format -> storage_nodes.journal.format
+workers -> workers.handlers.housekeeping: indexes partitions survey sweep_sessions
+workers -> workers.handlers.integrity: anti_entropy repair scrub
+workers -> workers.handlers.journaling: journal
+workers -> workers.handlers.notifications: deliver events
+workers -> workers.handlers.placement: drain moves rebalance
+workers -> workers.handlers.replicas: imports replicate replication replication_resync replication_verify
+workers -> workers.handlers.segments: collect compact encode reclaim seal
+workers -> workers.handlers.tiers: collect_remote reencode restore transition
+workers -> workers.handlers.versions: batch lifecycle rewrap sweep_uploads usage
+workers -> workers.helpers: adoption moving named storage targets
+workers -> workers.runtime: beat context dispatcher gauges pacing registry renewal runner stopping tasks watchdog
+workers.journal_rows -> storage_nodes.journal.queries
+"""  # noqa: E501
+
+
+def _read_table() -> dict[str, str]:
+    moved: dict[str, str] = {}
+    for line in _TABLE.splitlines():
+        if line and not line.startswith("#"):
+            old, _, new, *modules = line.replace(":", "").split()
+            moved |= {f"{old}.{one}": f"{new}.{one}" for one in modules} or {old: new}
+    return moved
+
+
+MOVED = _read_table()
 _MOVED_TO = tuple(f"{name}." for name in set(MOVED.values()))
 
 

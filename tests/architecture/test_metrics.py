@@ -14,7 +14,9 @@ from tests.support.repository import REPOSITORY, modules
 MONITORING = REPOSITORY / "docs" / "monitoring.md"
 RULES = REPOSITORY / "deploy" / "prometheus" / "objstore.rules.yml"
 # Module names that look alike are not meant.
-NAME = re.compile(r"\b(?:s3|objstore)_(?!site\b|backup\b|compatibility\b)[a-z0-9_]+\b")
+NAME = re.compile(
+    r"\b(?:s3|objstore)_(?!(?:site|api|features|core|aliases|backup|compatibility)\b)[a-z0-9_]+\b"
+)
 ROW = re.compile(r"^\| `(\w+)` \| (\w+) \| (.*?) \| (.*) \|$", re.MULTILINE)
 
 

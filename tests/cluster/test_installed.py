@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from objstore_aliases import MOVED
 from tests.support.accounts import patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.repository import PACKAGES, REPOSITORY
@@ -18,6 +20,11 @@ from tests.support.repository import PACKAGES, REPOSITORY
 pytestmark = pytest.mark.cluster
 
 BODIES = {str(size): random.Random(size).randbytes(size) for size in (0, 900, 300_000, 5_000_000)}
+PIP_INSTALL = [sys.executable, "-m", "pip", "install"]
+PIP_INSTALL += ["--no-index", "--no-deps", "--no-build-isolation"]
+FOREIGN = [
+    name for name in (*PACKAGES, *MOVED) if re.fullmatch("(?!objstore_|storage_)[^.]+", name)
+]
 NEW_FILES = [
     "added/__init__.py",
     "added/inner/__init__.py",
@@ -28,28 +35,33 @@ NEW_FILES = [
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory):
-    """Where pip installed a copy of the sources, with one package more."""
-    source, target = tmp_path_factory.mktemp("source"), tmp_path_factory.mktemp("installed")
+def source(tmp_path_factory):
+    """A copy of the sources, with one package more."""
+    source = tmp_path_factory.mktemp("source")
     for name in (*PACKAGES, "requirements", "benchmarks"):
         shutil.copytree(REPOSITORY / name, source / name)
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
+    for name in ("pyproject.toml", "setup.py", "objstore_aliases.py", "README.md", "LICENSE"):
         shutil.copy(REPOSITORY / name, source)
     for name in NEW_FILES:
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).touch()
-    offline = ["--no-index", "--no-deps", "--no-build-isolation"]
-    pip = [sys.executable, "-m", "pip", "install", *offline, "--target", target, source]
-    subprocess.run(pip, check=True)
+    return source
+
+
+@pytest.fixture(scope="module")
+def installed(source, tmp_path_factory):
+    target = tmp_path_factory.mktemp("installed")
+    subprocess.run([*PIP_INSTALL, "--target", target, source], check=True)
     return target
 
 
 def add_users_project(directory):
-    """Packages of our names that end any process that imports them, and one of another name."""
-    for name in PACKAGES:
-        if not name.startswith("objstore_") and name != "storage_nodes":
-            (directory / name).mkdir()
-            (directory / name / "__init__.py").write_text(f"raise SystemExit('foreign {name}')")
+    """Packages of our past and present names that end any process that imports them,
+    and a module of another name.
+    """
+    for name in FOREIGN:
+        (directory / name).mkdir()
+        (directory / name / "__init__.py").write_text(f"raise SystemExit('foreign {name}')")
     (directory / "users_backend.py").write_text("class Storage: ...")
 
 
@@ -93,8 +105,28 @@ def files(root):
 def test_the_wheel_holds_every_file_of_every_source_package(installed):
     assert files(installed) == files(REPOSITORY)
     assert [name for name in NEW_FILES if not (installed / name).exists()] == []
-    for name in ("benchmarks", "events", "django_common"):  # PyPI has the last two
-        assert not (installed / name).exists()
+
+
+def test_the_wheel_has_nine_top_level_names(installed):
+    names = {path.stem for path in installed.iterdir() if path.suffix != ".dist-info"}
+
+    assert names - {"added", "bin", "__pycache__"} == {*PACKAGES, "objstore_aliases"}
+    assert len(PACKAGES) == 8
+
+
+@pytest.mark.parametrize("how", [[], ["--editable"]], ids=["wheel", "editable"])
+def test_old_paths_work_as_soon_as_python_starts(source, tmp_path, how):
+    environment = tmp_path / "environment"
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
+    subprocess.run([*PIP_INSTALL, "--prefix", environment, *how, source], check=True)
+    code = "import core.errors as m; print(m.__name__)"
+
+    for arguments, output in (
+        (["-c", code], b"objstore_core.base.errors\n"),
+        (["-m", "core.errors"], b""),
+    ):
+        command = [environment / "bin/python", "-I", *arguments]
+        assert subprocess.check_output(command, cwd=tmp_path, stderr=subprocess.STDOUT) == output
 
 
 @pytest.mark.parametrize(
@@ -147,12 +179,22 @@ def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, poli
         client.create_bucket(Bucket="second")
     for key, body in BODIES.items():
         client.put_object(Bucket="first", Key=key, Body=body)
+    client.put_object(Bucket="first", Key="rows.csv", Body=b"a,b\n")
+    selected = client.select_object_content(
+        Bucket="first",
+        Key="rows.csv",
+        Expression="SELECT _2 FROM S3Object",
+        ExpressionType="SQL",
+        InputSerialization={"CSV": {}},
+        OutputSerialization={"CSV": {}},
+    )
+    assert next(iter(selected["Payload"]))["Records"]["Payload"] == b"b\n"
     wait_for(lambda: promise in (store.home / "runner.log").read_text(), "the banner")
     wait_for(lambda: is_journaled(store), "the journal", tail=store.log_tail)
     assert store.interrupt() == 0
     logs = [store.home / "runner.log", *(store.home / "logs").iterdir()]
     logged = "".join(path.read_text() for path in logs)
-    assert not [name for name in PACKAGES if f"foreign {name}" in logged]
+    assert not [name for name in FOREIGN if f"foreign {name}" in logged]
     saved = json.loads((store.home / "credentials.json").read_text())
     for name in ("secret_key", "api_token", "admin_password"):
         assert saved[name] not in logged
