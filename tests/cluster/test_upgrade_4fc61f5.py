@@ -26,33 +26,37 @@ SETTINGS["OBJSTORE_NODES_DESCRIPTORS"] = "false"
 @pytest.mark.parametrize("source", ["database", "drives"])
 def test_it_opens_and_its_unfinished_work_goes_on(source):
     with unpacked("4fc61f5", SETTINGS) as store:
-        if source == "database":
-            restore_database(store.home)
-            store.start()
-        else:
-            rebuild(store)
-        expected = json.loads((store.home / "expected.json").read_text())
-        url, operator = store.console()
+        open_and_check(store, source)
 
-        def rest(method, path, body=None):
-            answer = operator.request(method, f"{url}/api/v1/{path}", json=body)
-            assert answer.ok, answer.text
-            return answer.json() if answer.content else None
 
-        for name in ("GLACIER", "OFFSITE"):
-            location = str(store.home / "tiers" / name)
-            rest("PATCH", f"storage-classes/{name}", {"options": {"location": location}})
-        for path, document in expected["configuration"].items():
-            now = rest("GET", path)
-            kept = {name: value for name, value in document.items() if "used" not in name}
-            assert is_within(kept, now), (path, now)
-        # This tests the connection, with the secret that the remote was registered with.
-        rest("PATCH", "remotes/self", {"endpoint": store.access.endpoint})
-        check_objects(store, expected)
-        check_access(store, expected["reader"])
-        check_replication(store, rest)
-        if source == "database":
-            check_events(store)
+def open_and_check(store, source):
+    if source == "database":
+        restore_database(store.home)
+        store.start()
+    else:
+        rebuild(store)
+    expected = json.loads((store.home / "expected.json").read_text())
+    url, operator = store.console()
+
+    def rest(method, path, body=None):
+        answer = operator.request(method, f"{url}/api/v1/{path}", json=body)
+        assert answer.ok, answer.text
+        return answer.json() if answer.content else None
+
+    for name in ("GLACIER", "OFFSITE"):
+        location = str(store.home / "tiers" / name)
+        rest("PATCH", f"storage-classes/{name}", {"options": {"location": location}})
+    for path, document in expected["configuration"].items():
+        now = rest("GET", path)
+        kept = {name: value for name, value in document.items() if "used" not in name}
+        assert is_within(kept, now), (path, now)
+    # This tests the connection, with the secret that the remote was registered with.
+    rest("PATCH", "remotes/self", {"endpoint": store.access.endpoint})
+    check_objects(store, expected)
+    check_access(store, expected["reader"])
+    check_replication(store, rest)
+    if source == "database":
+        check_events(store)
 
 
 def is_within(old, new):
