@@ -115,7 +115,7 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - [Access logs](access-logs.md) can go to another tenant's bucket, and ignore `TargetGrants`.
 - Configurations read back as they were written, except that versioning always shows `MfaDelete`
   as disabled, and a notification's filter has its prefix first and no empty rule. A logging status
-  without a key format shows `SimplePrefix`, as in Ceph, but not to Terraform's AWS provider.
+  that was written without a key format has none, while Ceph shows `SimplePrefix`.
 - PutBucketRequestPayment accepts only `BucketOwner`.
 - GetObjectAttributes shows a composite checksum without its number of parts, as S3 does. Ceph
   includes that number.

@@ -12,9 +12,7 @@ from objstore_api.s3.wire import Call, Reply, xml_reply
 
 async def get_logging(call: Call, store: Store) -> Reply:
     settings = (await shown_bucket(call, store)).configuration.get(BucketLogging)
-    # Ceph's clients expect the default key format to be shown. To Terraform that is drift.
-    is_terraform = "terraform-provider-aws" in call.headers.get("user-agent", "")
-    return xml_reply(logging_result(settings, with_default_format=not is_terraform))
+    return xml_reply(logging_result(settings))
 
 
 async def put_logging(call: Call, store: Store) -> Reply:

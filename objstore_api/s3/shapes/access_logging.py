@@ -29,7 +29,7 @@ def parse_logging(body: bytes) -> BucketLogging | None:
     return BucketLogging(target, prefix, partition_by, has_key_format=bool(key_format.children))
 
 
-def logging_result(settings: BucketLogging | None, *, with_default_format: bool) -> bytes:
+def logging_result(settings: BucketLogging | None, *, with_default_format: bool = False) -> bytes:
     if settings is None:
         return xml.document("BucketLoggingStatus", "")
     partitioned = group("PartitionedPrefix", element("PartitionDateSource", settings.partition_by))

@@ -132,16 +132,10 @@ def test_only_the_owner_can_be_the_payer(s3, other, bucket):
 
 
 @pytest.mark.parametrize("key_format", [{}, {"TargetObjectKeyFormat": {"SimplePrefix": {}}}])
-def test_terraform_reads_the_key_format_of_logs_as_it_wrote_it(api, s3, bucket, key_format):
+def test_the_key_format_of_logs_reads_back_as_it_was_written(api, s3, bucket, key_format):
     written = {"TargetBucket": api.new_bucket(), "TargetPrefix": "", **key_format}
     s3.put_bucket_acl(Bucket=written["TargetBucket"], ACL="log-delivery-write")
     s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus={"LoggingEnabled": written})
-    assert "TargetObjectKeyFormat" in s3.get_bucket_logging(Bucket=bucket)["LoggingEnabled"]
-
-    def as_terraform(request, **_):
-        request.headers["User-Agent"] = "Terraform/1.11.5 terraform-provider-aws/6.46.0"
-
-    s3.meta.events.register_first("before-send", as_terraform)
 
     assert s3.get_bucket_logging(Bucket=bucket)["LoggingEnabled"] == written
     assert "has_key_format" not in control.get(bucket).configuration.get(BucketLogging).dumps()
