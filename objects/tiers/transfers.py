@@ -11,6 +11,7 @@ from django.db.models.functions import Now
 
 from objects.metadata.found import Found
 from objects.models import Transfer
+from objstore_core.base import backoff
 from objstore_core.django_helpers import statements
 
 _FIRST_RETRY_S = 15
@@ -67,7 +68,7 @@ def fail(job: str, version_id: UUID, bucket: str, key: str, size: int, error: st
     row, _ = Transfer.objects.get_or_create(
         version_id=version_id, job=job, defaults={"bucket": bucket, "key": key, "size": size}
     )
-    wait_s = min(_FIRST_RETRY_S * 2 ** min(row.attempts, 10), _LONGEST_RETRY_S)
+    wait_s = backoff.delay_s(row.attempts + 1, _FIRST_RETRY_S, _LONGEST_RETRY_S)
     Transfer.objects.filter(id=row.id).update(
         attempts=row.attempts + 1,
         error=error[:1000].replace("\0", ""),

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from objstore_core.base import backoff
 from objstore_core.base.config import config
 
 FAMILIES: dict[str, Family] = {}
@@ -62,7 +63,7 @@ class Family:
 
     def backoff(self, attempts: int) -> float:
         """Seconds to wait after the attempt number `attempts` failed."""
-        return float(min(self.backoff_s * 2 ** min(attempts - 1, 30), self.backoff_max_s))
+        return backoff.delay_s(attempts, self.backoff_s, self.backoff_max_s)
 
 
 SEAL = Family(

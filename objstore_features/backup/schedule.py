@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from datetime import datetime, timedelta
 
+from objstore_core.base import backoff
 from objstore_core.base.errors import BackupUnavailable, StoreError
 from objstore_core.django_helpers import statements
 from objstore_features.backup import base_backup, maintenance
@@ -54,7 +55,8 @@ def is_due(state: BackupState, now: datetime) -> bool:
         if not state.destination and (now - state.created).total_seconds() < settings.first_after_s:
             return False
     else:
-        wait_s = min(RETRY_S * 2 ** min(max(state.failures - 1, 0), 10), MAX_RETRY_S)
+        failures, seed = max(state.failures, 1), state.attempted.timestamp()
+        wait_s = backoff.delay_s(failures, RETRY_S, MAX_RETRY_S, seed=seed)
         if abs(now - state.attempted).total_seconds() < min(wait_s, settings.interval_s):
             return False
     newest = Backup.objects.filter(state=Backup.State.VERIFIED).order_by("finished").last()

@@ -13,7 +13,7 @@ from django.db.models.functions import Now
 
 from buckets.configuration.website import Website
 from buckets.models import BucketDocument
-from objstore_core.base import clock
+from objstore_core.base import backoff, clock
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
 from objstore_core.jobs import feed_status
@@ -107,7 +107,7 @@ def send_batch(cdn: Cdn, url_index: int) -> int:
     except PurgeFailed as error:
         metrics.cdn_purge_failures.add((cdn.name,))
         _rows(batch).update(failures=F("failures") + 1, last_error=str(error))
-        backoff_s = min(2 ** min(max(one.failures for one in batch), 10), _MAX_BACKOFF_S)
+        backoff_s = backoff.delay_s(max(one.failures for one in batch) + 1, 1, _MAX_BACKOFF_S)
         error.retry_after_s = max(error.retry_after_s, backoff_s)
         raise
     # A response that was on its way to the edge may be stored after the purge has passed.

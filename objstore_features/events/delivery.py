@@ -9,7 +9,7 @@ from django.db import transaction
 from django.db.models import Count, Exists, Min, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
-from objstore_core.base import clock
+from objstore_core.base import backoff, clock
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
 from objstore_core.tenants import audit
@@ -112,7 +112,7 @@ def record_failure(event: Delivery, error: SendFailed) -> None:
     """Schedule the event's retry, or make it a dead letter."""
     attempts = event.attempts + 1
     next_try: dict[str, object] = {
-        "retry_at": Now() + timedelta(seconds=min(2 ** min(event.attempts, 10), MAX_BACKOFF_S))
+        "retry_at": Now() + timedelta(seconds=backoff.delay_s(attempts, 1, MAX_BACKOFF_S))
     }
     if error.is_rejection and attempts >= MAX_REJECTIONS:
         next_try = {"retry_at": None, "dead": True, "since": Now()}

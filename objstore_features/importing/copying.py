@@ -22,6 +22,7 @@ from buckets.values import BucketView
 from objects import blocking
 from objects.services.lifecycle.selection import PREFER_INDEXES
 from objects.store import Store
+from objstore_core.base import backoff
 from objstore_core.base.errors import IncompleteBody, NoSuchUpload, PreconditionFailed, StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
@@ -56,7 +57,7 @@ _FIRST_OF_KEY = """
 
 def backoff_s(attempts: int) -> float:
     """The wait after so many failed attempts."""
-    return float(2**attempts)
+    return backoff.delay_s(attempts, 2)
 
 
 def is_temporary(error: Exception) -> bool:

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from time import monotonic
 
+from objstore_core.base import backoff
 from objstore_site.local.interpreter import Process, Starter
 
 FIRST_BACKOFF_S = 0.5
@@ -94,8 +95,7 @@ class Child:
 
     def backoff_s(self) -> float:
         """How long to wait before the next start."""
-        # A power of an ever larger number would end in an OverflowError.
-        return min(FIRST_BACKOFF_S * 2.0 ** min(self.deaths, 30), LONGEST_BACKOFF_S)
+        return backoff.delay_s(self.deaths + 1, FIRST_BACKOFF_S, LONGEST_BACKOFF_S)
 
     def is_due(self) -> bool:
         """Is it time to start it again?"""

@@ -27,6 +27,7 @@ from typing import Any, NoReturn
 import uvloop
 
 from objstore_api.s3.http.connections import Connections
+from objstore_core.base import backoff
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io import descriptors
@@ -101,7 +102,7 @@ class _Worker:
         self.pid = 0
         self.start_at = 0.0
         self._started_at = 0.0
-        self._wait = 0.0
+        self._deaths = 0
 
     def started(self, pid: int, now: float) -> None:
         """A worker has been started."""
@@ -115,8 +116,12 @@ class _Worker:
     def ended(self, now: float) -> float:
         """The worker died: in how many seconds the next is to be started."""
         self.pid = 0
-        wait = 0.0 if self.has_settled(now) else self._wait
-        self._wait = min(max(AGAIN_AFTER_S, 2 * wait), LONGEST_AGAIN_AFTER_S)
+        if self.has_settled(now):
+            self._deaths = 0
+        wait = 0.0
+        if self._deaths:
+            wait = backoff.delay_s(self._deaths, AGAIN_AFTER_S, LONGEST_AGAIN_AFTER_S)
+        self._deaths += 1
         self.start_at = now + wait
         return wait
 

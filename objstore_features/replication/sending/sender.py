@@ -17,6 +17,7 @@ from django.db.models.functions import Now
 from buckets.values import BucketView
 from objects import blocking
 from objects.models import Version
+from objstore_core.base import backoff
 from objstore_core.base.errors import StoreError
 from objstore_core.base.io import bridge
 from objstore_core.base.observability import metrics
@@ -230,7 +231,7 @@ def _postpone(result: _Result) -> str:
         # The time puts it behind the other large transfers.
         row.update(sent_bytes=transfer.sent_bytes, attempts=0, retry_at=Now(), last_error="")
         return ""
-    backoff_s = min(2 ** min(transfer.attempts, 10), MAX_BACKOFF_S)
+    backoff_s = backoff.delay_s(transfer.attempts + 1, 1, MAX_BACKOFF_S)
     reason = reason_of(result.error)
     row.update(
         attempts=transfer.attempts + result.counts,

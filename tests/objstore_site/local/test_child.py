@@ -87,14 +87,16 @@ def test_each_death_doubles_the_wait(make_child) -> None:
         child.start()
         _dies(child)
 
-    assert waits == [0.5, 1.0, 2.0]
+    assert waits[0] == 0.5
+    assert 0.75 <= waits[1] <= 1.0
+    assert 1.5 <= waits[2] <= 2.0
 
 
 def test_the_wait_has_an_end_however_many_deaths(make_child) -> None:
     child = make_child("")
     child.deaths = 5000
 
-    assert child.backoff_s() == 30.0
+    assert 22.5 <= child.backoff_s() <= 30.0
 
 
 def test_a_child_takes_its_own_children_along(make_child, tmp_path: Path) -> None:

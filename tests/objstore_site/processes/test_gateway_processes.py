@@ -157,7 +157,9 @@ def test_one_death_is_no_wait_and_every_further_young_one_a_longer_wait() -> Non
         assert (worker.pid, worker.start_at) == (0, now + waits[-1])
         now += waits[-1]
 
-    assert waits == [0.0, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, *[10.0] * 5]
+    assert waits[:2] == [0.0, 0.2]
+    for wait, longest in zip(waits[2:], [0.4, 0.8, 1.6, 3.2, 6.4, *[10.0] * 5], strict=True):
+        assert 0.75 * longest <= wait <= longest
 
     worker.started(200, now)
     now += gateway.SETTLED_AFTER_S
