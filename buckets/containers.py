@@ -14,9 +14,9 @@ from django.db.models import Q
 from buckets.configuration.acl import MAX_GRANTS
 from buckets.configuration.container import MAX_NAME_BYTES, Grantees, check_metadata
 from buckets.models import AccountMetadata, TempUrlKey
-from objstore_core.base import crypto
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.base.names import is_bucket_name, random_hex
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 from objstore_core.tenants.principal import Caller
 
@@ -103,12 +103,16 @@ def change_keys(
         TempUrlKey.objects.filter(**place).delete()
         if changes[name]:
             row = TempUrlKey(**place, access_key_id=caller.key_id, user_id=caller.user_id)
-            row.secret = crypto.seal(changes[name].encode("latin-1"), f"temp-url-key:{row.id}")
+            row.secret = seal_key(row.id, changes[name].encode("latin-1"))
             row.save()
 
 
+def seal_key(key_id: UUID, secret: bytes) -> bytes:
+    return sealed_column(TempUrlKey, "secret").seal(secret, key_id)
+
+
 def open_key(key_id: UUID, sealed: bytes) -> bytes:
-    return crypto.open_sealed(bytes(sealed), f"temp-url-key:{key_id}")
+    return sealed_column(TempUrlKey, "secret").open(sealed, key_id)
 
 
 def visible_keys(tenant_id: UUID, bucket_id: UUID | None, caller: Caller | None) -> dict[str, str]:

@@ -11,6 +11,7 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 from objstore_core.tenants.models import AccessKey, Tenant
 
 UNVERSIONED = ""
@@ -151,7 +152,11 @@ class StorageClass(models.Model):
     coldness = models.IntegerField(help_text="Transitions only lead to colder classes.")
     storage_policy = models.TextField(blank=True)
     backend = models.TextField(blank=True)
-    options = models.BinaryField(null=True, help_text="JSON, encrypted under the master key.")
+    options = sealed(
+        models.BinaryField(null=True, help_text="JSON, encrypted under the master key."),
+        "storage-class:{}",
+        named_by="name",
+    )
     read_through = models.BooleanField(default=False)
     immutable = models.BooleanField(
         default=False,
@@ -216,7 +221,7 @@ class TempUrlKey(models.Model):
         help_text="Empty for a key of the whole account.",
     )
     slot = models.SmallIntegerField()
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "temp-url-key:{}")
     access_key = models.ForeignKey(
         AccessKey, on_delete=models.CASCADE, db_constraint=False, related_name="+"
     )

@@ -15,12 +15,13 @@ from uuid import UUID
 from django.core.files.base import File
 from django.core.files.storage import Storage
 
+from buckets.models import StorageClass
 from objects.tiers.backends.opening import open_storage
-from objstore_core.base import crypto
 from objstore_core.base.errors import TierUnavailable
 from objstore_core.base.io import deadline
 from objstore_core.base.names import new_id
 from objstore_core.base.observability import metrics
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.keyring import keyring
 
 log = logging.getLogger(__name__)
@@ -47,11 +48,11 @@ def marker_name(tier_name: str) -> str:
 
 def seal_options(name: str, options: Mapping[str, Any]) -> bytes:
     keyring().prepare()
-    return crypto.seal(json.dumps(options).encode(), f"storage-class:{name}")
+    return sealed_column(StorageClass, "options").seal(json.dumps(options).encode(), name)
 
 
 def open_options(name: str, sealed_options: bytes) -> dict[str, Any]:
-    return dict(json.loads(crypto.open_sealed(sealed_options, f"storage-class:{name}")))
+    return dict(json.loads(sealed_column(StorageClass, "options").open(sealed_options, name)))
 
 
 @lru_cache(maxsize=64)

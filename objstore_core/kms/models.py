@@ -1,10 +1,24 @@
 """KMS keys. A key and all its versions stay until its tenant is deleted: objects may need them."""
 
+import base64
+from collections.abc import Callable
+
 from django.db import models
 from django.db.models.functions import Now
 
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
+from objstore_core.kms.providers.base import LOCAL
 from objstore_core.tenants.models import Tenant
+
+
+def _map_local_keys(versions: list[list[str]], change: Callable[[bytes], bytes]) -> list[list[str]]:
+    return [
+        [provider, base64.b64encode(change(base64.b64decode(reference))).decode()]
+        if provider == LOCAL
+        else [provider, reference]
+        for provider, reference in versions
+    ]
 
 
 class KmsKey(models.Model):
@@ -15,7 +29,7 @@ class KmsKey(models.Model):
     )
     enabled = models.BooleanField(default=True)
     # [[provider, reference], ...] from version 1 on. A local key's reference is its sealed bytes.
-    versions = models.JSONField(editable=False)
+    versions = sealed(models.JSONField(editable=False), "kms-key", map_secrets=_map_local_keys)
     created = models.DateTimeField(db_default=Now())
     rotated = models.DateTimeField(null=True, blank=True)
     rewrapped_version = models.IntegerField(

@@ -15,6 +15,7 @@ from django.db import IntegrityError, transaction
 
 from objstore_core.base import clock
 from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import audit
 from objstore_core.tenants.iam.models import IamSession, ServiceAccount
 from objstore_core.tenants.keyring import keyring
@@ -238,7 +239,7 @@ def _sealed(secret: str, key_id: str) -> bytes:
         raise ValidationError(
             f"A secret must be {_MIN_SECRET} to {_MAX_SECRET} printable characters long."
         )
-    return keyring().seal(secret, key_id)
+    return keyring().seal_column(sealed_column(AccessKey, "secret"), secret, key_id)
 
 
 def _random(alphabet: str, length: int) -> str:

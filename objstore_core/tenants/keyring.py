@@ -11,7 +11,10 @@ from pathlib import Path
 from objstore_core.base import crypto
 from objstore_core.base.config import config
 from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.django_helpers.sealed_columns import SealedColumn, sealed_column
 from objstore_core.tenants.models import AccessKey
+
+_ACCESS_KEYS = sealed_column(AccessKey, "secret")
 
 
 class Keyring:
@@ -24,14 +27,22 @@ class Keyring:
 
     def seal(self, secret: str, bound_to: str) -> bytes:
         """`secret` sealed; it opens only for the same access key id. Asks the database."""
-        self.prepare()
-        return crypto.seal(secret.encode(), _purpose(bound_to))
+        return self.seal_column(_ACCESS_KEYS, secret, bound_to)
 
     def open(self, sealed: bytes, bound_to: str) -> str:
         """The secret. Never makes a master key, and asks nobody."""
+        return self.open_column(_ACCESS_KEYS, sealed, bound_to)
+
+    def seal_column(self, column: SealedColumn, secret: str, name: object) -> bytes:
+        """`seal` for the row of any sealed column."""
+        self.prepare()
+        return column.seal(secret.encode(), name)
+
+    def open_column(self, column: SealedColumn, sealed: bytes | memoryview, name: object) -> str:
+        """`open` for the row of any sealed column."""
         if not self._file.exists():
             raise ConfigurationError(f"The master key {self._file} is missing.")
-        return crypto.open_sealed(bytes(sealed), _purpose(bound_to)).decode()
+        return column.open(sealed, name).decode()
 
     def prepare(self) -> None:
         """Make the master key on first start; refuse to, or to use a wrong one, later."""
@@ -60,7 +71,3 @@ class Keyring:
 def keyring() -> Keyring:
     """The keyring this process is configured for, now."""
     return Keyring(config().crypto.master_key_file)
-
-
-def _purpose(key_id: str) -> str:
-    return f"access-key:{key_id}"

@@ -14,6 +14,7 @@ from django.db.models.functions import Now
 from django_otp.models import Device
 
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 from objstore_core.tenants.iam.models import PolicyHolder, iam_arn
 
 
@@ -100,7 +101,7 @@ class AccessKey(models.Model):
     id = models.TextField(primary_key=True, help_text="The access key id.")
     user = models.ForeignKey(AccountUser, on_delete=models.CASCADE, related_name="keys")
     name = models.TextField(blank=True, default="", db_default="", help_text="What it is for.")
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "access-key:{}")
     enabled = models.BooleanField(default=True)
     rate_limit = models.IntegerField(null=True, blank=True, help_text="Requests per second.")
     expires_at = models.DateTimeField(null=True, blank=True)
@@ -218,7 +219,7 @@ class SecondFactor(Device):
     """
 
     user = models.OneToOneField("auth.User", on_delete=models.CASCADE)
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "second-factor:{}", named_by="user_id")
     recovery_digests = models.JSONField(editable=False)
     last_step = models.BigIntegerField(default=-1, help_text="Codes up to this one are used up.")
 

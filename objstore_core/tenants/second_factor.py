@@ -17,15 +17,17 @@ from django.db import IntegrityError, transaction
 from django.http import HttpRequest
 from django_otp.oath import TOTP
 
-from objstore_core.base import clock, crypto
+from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import audit
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import ConsoleAccount, Role, SecondFactor
 
 RECOVERY_CODES = 10
 CODE_REFUSED = "Enter a current, unused code from your authenticator app, or a recovery code."
+_KEYS = sealed_column(SecondFactor, "secret")
 
 
 def is_required(login: User) -> bool:
@@ -40,12 +42,12 @@ def is_required(login: User) -> bool:
 def new_key(login: User) -> bytes:
     """An encrypted key, which takes effect with `enable`."""
     keyring().prepare()
-    return crypto.seal(secrets.token_bytes(20), _purpose(login))
+    return _KEYS.seal(secrets.token_bytes(20), login.pk)
 
 
 def setup_key(login: User, sealed: bytes) -> str:
     """The key as authenticator apps take it."""
-    return b32encode(crypto.open_sealed(sealed, _purpose(login))).decode()
+    return b32encode(_KEYS.open(sealed, login.pk)).decode()
 
 
 @transaction.atomic
@@ -106,7 +108,7 @@ def _accept_totp(device: SecondFactor, code: str) -> bool:
     digits = _normalized(code)
     if len(digits) != 6 or not digits.isdecimal():
         return False
-    totp = TOTP(crypto.open_sealed(bytes(device.secret), _purpose(device.user)))
+    totp = TOTP(_KEYS.open(device.secret, device.user_id))
     totp.time = clock.timestamp()
     if not totp.verify(int(digits), tolerance=1, min_t=device.last_step + 1):
         return False
@@ -135,7 +137,3 @@ def _digest(code: str) -> str:
 
 def _normalized(code: str) -> str:
     return "".join(filter(str.isalnum, code)).lower()
-
-
-def _purpose(login: User) -> str:
-    return f"second-factor:{login.pk}"

@@ -12,7 +12,6 @@ from django.db import transaction
 
 from buckets.models import Bucket
 from objects.tiers import options, probe
-from objstore_core.base import crypto
 from objstore_core.base.errors import BackupError, InvalidArgument, InvalidRequest, OperationAborted
 from objstore_core.base.io import deadline
 from objstore_core.jobs.catalogue import BACKUP
@@ -87,7 +86,7 @@ def set_destination(backend: str, changes: Mapping[str, Any], *, actor: str) -> 
     wanted = _changed_options(backend, changes)
     probe.StorageProbe(backend, wanted, must_list=True).run()
     keyring().prepare()
-    _save_destination(backend, crypto.seal(json.dumps(wanted).encode(), settings.PURPOSE), actor)
+    _save_destination(backend, settings.OPTIONS.seal(json.dumps(wanted).encode()), actor)
 
 
 def remove_destination(*, actor: str) -> None:

@@ -9,6 +9,8 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
+from objstore_core.django_helpers.sealed_columns import sealed
+
 
 class Backup(models.Model):
     """One base backup, as the destination listed it last."""
@@ -81,7 +83,7 @@ class BackupSettings(models.Model):
     id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
     destination = models.TextField(blank=True, default="", help_text="A storage backend")
     # The backend's options as JSON, encrypted with the master key.
-    options = models.BinaryField(default=b"", editable=False)
+    options = sealed(models.BinaryField(default=b"", editable=False), "backup-options")
     enabled = models.BooleanField(null=True)
     interval_s = models.IntegerField(null=True)
     keep_s = models.IntegerField(null=True)

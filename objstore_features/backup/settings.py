@@ -11,17 +11,18 @@ import logging
 from dataclasses import replace
 from typing import Any
 
-from objstore_core.base import crypto
 from objstore_core.base.config import Backups, config
 from objstore_core.base.errors import BackupError, BadFormat
 from objstore_core.base.io.files import replace_durably
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_features.backup.models import BackupSettings
 
 log = logging.getLogger("objstore_backup.settings")
 
 SCHEDULE_FIELDS = ("enabled", "interval_s", "keep_s", "keep_at_most")
 COPY_FILE = "backup-saved-destination.json"
-PURPOSE = "backup-options"
+OPTIONS = sealed_column(BackupSettings, "options")
+PURPOSE = OPTIONS.purpose
 
 
 def variable(name: str) -> str:
@@ -60,7 +61,7 @@ def open_options(row: BackupSettings) -> dict[str, Any]:
     if not key_file.exists():  # `crypto` would generate a new one
         raise BackupError(f"The backup destination is encrypted, and {key_file} is missing.")
     try:
-        return dict(json.loads(crypto.open_sealed(bytes(row.options), PURPOSE)))
+        return dict(json.loads(OPTIONS.open(row.options)))
     except BadFormat:
         raise BackupError(
             "The backup destination was saved under another master key. Enter it again."

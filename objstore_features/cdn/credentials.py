@@ -7,10 +7,13 @@ import json
 from dataclasses import asdict, dataclass
 from uuid import UUID
 
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.keyring import keyring
+from objstore_features.cdn.models import Cdn
 
 # The kinds whose shipped configuration checks signed URLs before it looks in its cache.
 SELF_HOSTED = frozenset({"varnish", "nginx"})
+_SECRET = sealed_column(Cdn, "secret")
 
 
 @dataclass(frozen=True, kw_only=True, repr=False)
@@ -24,12 +27,12 @@ class Credentials:
 
     def seal(self, cdn_id: UUID) -> bytes:
         """The stored form, encrypted under the master key."""
-        return keyring().seal(json.dumps(asdict(self)), f"cdn:{cdn_id}")
+        return keyring().seal_column(_SECRET, json.dumps(asdict(self)), cdn_id)
 
     @classmethod
     def open(cls, cdn_id: UUID, sealed: bytes) -> Credentials:
         """The inverse of `seal`."""
-        return cls(**json.loads(keyring().open(bytes(sealed), f"cdn:{cdn_id}")))
+        return cls(**json.loads(keyring().open_column(_SECRET, sealed, cdn_id)))
 
     def origin_token(self, kind: str) -> str:
         """What the edge sends to the store. It is derived where the edge can compute an HMAC."""

@@ -5,6 +5,7 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 from objstore_core.tenants.models import Tenant
 
 
@@ -36,7 +37,7 @@ class Cdn(models.Model):
     scheme = models.TextField(default="https", help_text="Of public URLs.")
     port = models.IntegerField(null=True, blank=True, help_text="Of public URLs, if unusual.")
     # `credentials.Credentials`, encrypted.
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "access-key:cdn:{}")
     created = models.DateTimeField(db_default=Now())
 
     class Meta:

@@ -6,6 +6,7 @@ from django.db.models.functions import Now
 
 from buckets.configuration.notifications import target_arn
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 from objstore_core.tenants.models import Tenant
 
 
@@ -30,7 +31,7 @@ class EventTarget(models.Model):
     )
     address = models.TextField(help_text="The URL's host, for display.")
     # A `senders.Destination`, encrypted: URLs hold passwords and tokens.
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "access-key:event-target:{}")
     last_error = models.TextField(blank=True, default="")
     retries_after = models.DateTimeField(null=True, help_text="Set when many retries have failed.")
     created = models.DateTimeField(db_default=Now())

@@ -34,6 +34,7 @@ from objstore_core.base.errors import (
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.dependents import Dependent
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import accounts, audit
 from objstore_core.tenants.keyring import keyring
 from objstore_features.events import fan_out
@@ -254,15 +255,14 @@ def _seal(target: EventTarget, destination: Destination) -> None:
     sealed = asdict(destination)
     if not destination.token:
         del sealed["token"]  # workers of the previous release do not know the field
-    target.secret = keyring().seal(json.dumps(sealed), _binding(target))
+    target.secret = keyring().seal_column(
+        sealed_column(EventTarget, "secret"), json.dumps(sealed), target.id
+    )
 
 
 def _destination(target: EventTarget) -> Destination:
-    return Destination(**json.loads(keyring().open(bytes(target.secret), _binding(target))))
-
-
-def _binding(target: EventTarget) -> str:
-    return f"event-target:{target.id}"
+    opened = keyring().open_column(sealed_column(EventTarget, "secret"), target.secret, target.id)
+    return Destination(**json.loads(opened))
 
 
 def _checked_host(kind: str, destination: Destination) -> str:

@@ -11,10 +11,11 @@ from typing import NamedTuple
 import orjson
 from django.conf import settings
 
-from objstore_core.base import crypto, namespace
+from objstore_core.base import namespace
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, NoSuchEntity
 from objstore_core.django_helpers import statements
+from objstore_core.django_helpers.sealed_columns import SealedColumn, columns_of_table
 
 SNAPSHOT = """
 SELECT json_build_object(
@@ -121,9 +122,15 @@ def publish(here: Membership | None) -> None:
 
 
 def seal(secret: bytes, namespace_id: object) -> bytes:
-    return crypto.seal(secret, f"namespace:{namespace_id}")
+    return _secret_column().seal(secret, namespace_id)
 
 
 @lru_cache(maxsize=4)
 def _opened(sealed_hex: str, namespace_id: str) -> bytes:
-    return crypto.open_sealed(bytes.fromhex(sealed_hex), f"namespace:{namespace_id}")
+    return _secret_column().open(bytes.fromhex(sealed_hex), namespace_id)
+
+
+def _secret_column() -> SealedColumn:
+    """By its table, so that this module can be imported before Django's models."""
+    (column,) = columns_of_table("namespace")
+    return column

@@ -11,13 +11,14 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 
 
 class Namespace(models.Model):
     """One row, in a cell that has joined."""
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "namespace:{}")
     cell = models.TextField(help_text="This cell's name.")
     directory = models.TextField(help_text="The cell that holds the directory.")
     term = models.BigIntegerField(default=1, help_text="Raised by each promotion.")

@@ -6,6 +6,7 @@ from django.db.models.functions import Now
 
 from buckets.models import Bucket
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 from objstore_core.tenants.models import Tenant
 
 # Transfers up to the first size are small, and those above the second go in several requests.
@@ -25,7 +26,7 @@ class Remote(models.Model):
     endpoint = models.TextField()
     region = models.TextField()
     access_key = models.TextField()
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "access-key:remote:{}")
     is_objstore = models.BooleanField(help_text="It accepts replicas with their ids and times.")
     tenant = models.ForeignKey(
         Tenant, null=True, blank=True, on_delete=models.PROTECT, help_text="Empty for all tenants."

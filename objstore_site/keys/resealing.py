@@ -2,56 +2,20 @@
 
 from __future__ import annotations
 
-import base64
 from collections import Counter
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
-from django.db.models import Model
-
-from buckets.models import StorageClass, TempUrlKey
 from objstore_core.base import crypto, failpoints
 from objstore_core.base.errors import BadFormat
-from objstore_core.kms.models import KmsKey
-from objstore_core.kms.providers.base import LOCAL
-from objstore_core.tenants.iam.models import IamSession
-from objstore_core.tenants.models import AccessKey, SecondFactor
-from objstore_features.backup.models import BackupSettings
-from objstore_features.cdn.models import Cdn
-from objstore_features.events.models import EventTarget
-from objstore_features.namespace.models import Namespace
-from objstore_features.replication.models import Remote
+from objstore_core.django_helpers.sealed_columns import SealedColumn, all_columns
 
 _PAGE = 500
 RESEALED_ONE = failpoints.declare(
     "keys.resealed_one", point="keys", doc="One secret is under the new master key."
 )
-
-
-@dataclass(frozen=True)
-class SealedColumn:
-    """`purpose` is that of `crypto.seal`, with `{}` for the row's value of `named_by`."""
-
-    model: type[Model]
-    column: str
-    purpose: str
-    named_by: str = "pk"
-
-
-COLUMNS = (
-    SealedColumn(AccessKey, "secret", "access-key:{}"),
-    SealedColumn(IamSession, "secret", "access-key:session:{}"),
-    SealedColumn(Remote, "secret", "access-key:remote:{}"),
-    SealedColumn(EventTarget, "secret", "access-key:event-target:{}"),
-    SealedColumn(Cdn, "secret", "access-key:cdn:{}"),
-    SealedColumn(SecondFactor, "secret", "second-factor:{}", "user_id"),
-    SealedColumn(StorageClass, "options", "storage-class:{}", "name"),
-    SealedColumn(BackupSettings, "options", "backup-options"),
-    SealedColumn(TempUrlKey, "secret", "temp-url-key:{}"),
-    SealedColumn(Namespace, "secret", "namespace:{}"),
-    SealedColumn(KmsKey, "versions", "kms-key"),
-)
+COLUMNS = all_columns()
 
 
 def count() -> Counter[str]:
@@ -64,7 +28,7 @@ def count() -> Counter[str]:
 
     for column in COLUMNS:
         for _, purpose, value in _rows(column):
-            _map_secrets(value, purpose, tally)
+            column.map_secrets(value, partial(tally, purpose=purpose))
     return counts
 
 
@@ -73,7 +37,8 @@ def reseal() -> None:
     for column in COLUMNS:
         for pk, purpose, value in _rows(column):
             row, stored = column.model._default_manager.filter(pk=pk), value
-            while stored and (new := _map_secrets(stored, purpose, _resealed)) != stored:
+            change = partial(_resealed, purpose=purpose)
+            while stored and (new := column.map_secrets(stored, change)) != stored:
                 # Compare and set: a user may be changing the same secret.
                 if row.filter(**{column.column: stored}).update(**{column.column: new}):
                     RESEALED_ONE.hit()
@@ -95,18 +60,6 @@ def _resealed(sealed: bytes, purpose: str) -> bytes:
     if _state(sealed, purpose) != "outdated":
         return sealed
     return crypto.seal(crypto.open_sealed(sealed, purpose), purpose)
-
-
-def _map_secrets(value: Any, purpose: str, change: Callable[[bytes, str], bytes]) -> Any:
-    """A column's value with `change` applied to each secret; a KMS key has one per version."""
-    if not isinstance(value, list):
-        return change(bytes(value), purpose)
-    return [
-        [provider, base64.b64encode(change(base64.b64decode(reference), purpose)).decode()]
-        if provider == LOCAL
-        else [provider, reference]
-        for provider, reference in value
-    ]
 
 
 def _rows(column: SealedColumn) -> Iterator[tuple[Any, str, Any]]:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from objstore_core.django_helpers.sealed_columns import columns_of_table
+
 # Kinds of change that the commit functions in `objects/sql` write.
 OBJECT_KINDS = ("put", "marker", "complete", "delete", "amend", "move", "upload", "part", "abort")
 MAINTENANCE_KINDS = ("forget", "rewrite")
@@ -26,7 +28,8 @@ class Table:
     kind: str | None = "configuration"
     # An update of these columns alone is not journaled.
     ignore: tuple[str, ...] = ()
-    # Journaled, but hidden from the admin and from consumers of the change feed.
+    # Journaled, but hidden from the admin and from consumers of the change feed. Sealed columns
+    # are hidden without being listed.
     secret: tuple[str, ...] = ()
     # Rows pass through the SQL functions `journal_encode_CODEC` and `journal_decode_CODEC`.
     codec: str | None = None
@@ -41,7 +44,7 @@ TABLES = (
     Table("auth_group_permissions", codec="permission"),
     Table("tenant"),
     Table("account_user"),
-    Table("access_key", secret=("secret",)),
+    Table("access_key"),
     Table("api_token", secret=("digest",)),
     Table("console_account"),
     Table("iam_group"),
@@ -50,11 +53,11 @@ TABLES = (
     Table("iam_policy"),
     Table("iam_oidc_provider"),
     Table("iam_service_account"),
-    Table("second_factor", secret=("secret", "recovery_digests")),
+    Table("second_factor", secret=("recovery_digests",)),
     Table("audit", "audit"),
     Table("default_policy"),
     Table("cluster_setting"),
-    Table("backup_settings", secret=("options",)),
+    Table("backup_settings"),
     Table("daily_traffic", ignore=("requests", "bytes_in", "bytes_out")),
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),
@@ -77,27 +80,27 @@ TABLES = (
             "last_seen",
         ),
     ),
-    Table("event_target", ignore=("last_error", "retries_after"), secret=("secret",)),
+    Table("event_target", ignore=("last_error", "retries_after")),
     Table("event_saved"),
     Table("event_checkpoint", ignore=("checked",)),
-    Table("kms_key", secret=("versions",)),
+    Table("kms_key"),
     Table("bucket"),
     Table("bucket_document"),
     Table("inventory_report", ignore=("last_error",)),
-    Table("cdn", secret=("secret",)),
+    Table("cdn"),
     Table("cdn_attachment"),
     Table("account_metadata"),
-    Table("namespace", secret=("secret",)),
+    Table("namespace"),
     Table("namespace_cell"),
     Table("namespace_bucket"),
     Table("namespace_holding", ignore=("ticket",)),
     Table("namespace_mirror", ignore=("scan", "scanned", "sent", "last_error")),
-    Table("temp_url_key", secret=("secret",)),
-    Table("storage_class", secret=("options",)),
+    Table("temp_url_key"),
+    Table("storage_class"),
     Table("access_level"),
     Table("group_reservation"),
     Table("remote_copy", ignore=("checked",)),
-    Table("remote", secret=("secret",)),
+    Table("remote"),
     Table("import_identity", secret=("fingerprint",)),
     Table("replication_link", ignore=("last_error", "report")),
     Table("replication_plain_replica"),
@@ -172,5 +175,6 @@ def without_secrets(kind: str, body: dict[str, Any]) -> dict[str, Any]:
     table = BY_NAME.get(body.get("table", "")) if kind in ROW_KINDS else None
     if table is None:
         return body
-    row = {name: value for name, value in body["row"].items() if name not in table.secret}
+    hidden = {*table.secret, *(sealed.column for sealed in columns_of_table(table.name))}
+    row = {name: value for name, value in body["row"].items() if name not in hidden}
     return body | {"row": row}

@@ -12,11 +12,13 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from objstore_core.base import crypto
 from objstore_core.base.config import config
 from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.django_helpers.sealed_columns import sealed_column
+from objstore_core.kms.models import KmsKey
 from objstore_core.kms.providers.base import ProviderError
 from objstore_core.kms.wrapping import unwrap_key, wrap_key
 from objstore_core.tenants.keyring import keyring
 
-_PURPOSE = "kms-key"
+_VERSIONS = sealed_column(KmsKey, "versions")
 
 
 def create(name: str) -> str:
@@ -24,7 +26,7 @@ def create(name: str) -> str:
         keyring().prepare()
     except ConfigurationError as error:
         raise ProviderError(error.message) from error
-    return base64.b64encode(crypto.seal(os.urandom(crypto.KEY_BYTES), _PURPOSE)).decode()
+    return base64.b64encode(_VERSIONS.seal(os.urandom(crypto.KEY_BYTES))).decode()
 
 
 def wrap(reference: str, data_key: bytes) -> str:
@@ -44,6 +46,6 @@ def _cipher(reference: str) -> AESGCM:
     if not path.exists():  # opening would create a new one
         raise ProviderError(f"The master key {path} is missing.")
     try:
-        return AESGCM(crypto.open_sealed(base64.b64decode(reference), _PURPOSE))
+        return AESGCM(_VERSIONS.open(base64.b64decode(reference)))
     except BadFormat:
         raise ProviderError(f"The key was sealed with another master key than {path}.") from None

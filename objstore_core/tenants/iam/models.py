@@ -14,6 +14,7 @@ from django.db.models import F, Q
 from django.db.models.functions import Lower, Now
 
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers.sealed_columns import sealed
 
 
 def iam_arn(account_id: str, resource: str) -> str:
@@ -192,7 +193,7 @@ class IamSession(models.Model):
     """
 
     id = models.TextField(primary_key=True, help_text="The access key id.")
-    secret = models.BinaryField(editable=False)
+    secret = sealed(models.BinaryField(editable=False), "access-key:session:{}")
     token_digest = models.TextField(editable=False)
     # For a role's session, the root of the role's tenant; its permissions are not used.
     user = models.ForeignKey(

@@ -20,6 +20,7 @@ from objstore_core.base.errors import (
     NoSuchEntity,
     ValidationError,
 )
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import audit
 from objstore_core.tenants.callers import load_caller
 from objstore_core.tenants.iam import entities, limits, policies, providers
@@ -33,7 +34,7 @@ from objstore_core.tenants.models import Tenant
 from objstore_core.tenants.policy.parser import parse_identity_policy, parse_trust_policy
 from objstore_core.tenants.policy.statements import EVERYONE
 from objstore_core.tenants.policy.vocabulary import CLAIMS
-from objstore_core.tenants.principal import Caller, digest_of_token, signing_credential
+from objstore_core.tenants.principal import Caller, digest_of_token
 
 USER_SESSION_DEFAULT_S, USER_SESSION_MAX_S = 43_200, 129_600
 # As at MinIO.
@@ -300,7 +301,7 @@ def _duration_s(request: RoleRequest, longest_s: int) -> int:
 def _issue(actor: str, session: IamSession, duration_s: int, limit: datetime | None) -> Credentials:
     secret, token = secrets.token_urlsafe(30), secrets.token_hex(32)
     session.id = "ASIA" + base64.b32encode(secrets.token_bytes(10)).decode()
-    session.secret = keyring().seal(secret, signing_credential(session.id, token))
+    session.secret = keyring().seal_column(sealed_column(IamSession, "secret"), secret, session.id)
     session.token_digest = digest_of_token(token)
     session.created = clock.now()
     wanted = session.created + timedelta(seconds=duration_s)

@@ -19,6 +19,7 @@ from buckets.models import TempUrlKey
 from objstore_core.base import crypto
 from objstore_core.base.errors import BadFormat
 from objstore_core.django_helpers import statements
+from objstore_core.django_helpers.sealed_columns import columns_of_table
 from objstore_core.tenants.models import Tenant
 from objstore_features.namespace.directory import arns
 from objstore_features.namespace.models import SyncState
@@ -34,8 +35,14 @@ class Table:
     name: str
     key: str = "id"
     # The purpose that its column `secret` is sealed for, with the row's columns in braces.
+    # It is taken from the model.
     sealed_for: str | None = None
     where: str = "true"
+
+    def __post_init__(self) -> None:
+        for sealed in columns_of_table(self.name):
+            assert sealed.column == "secret", f"{self.name}.{sealed.column} cannot be copied"
+            object.__setattr__(self, "sealed_for", sealed.purpose.format(f"{{{sealed.named_by}}}"))
 
 
 NAMES = Table("namespace_bucket", "name")
@@ -49,7 +56,7 @@ IDENTITIES = (
     Table("auth_group_permissions"),
     Table("tenant"),
     Table("account_user"),
-    Table("access_key", sealed_for="access-key:{id}"),
+    Table("access_key"),
     Table("api_token"),
     Table("console_account"),
     Table("iam_group"),
@@ -58,10 +65,10 @@ IDENTITIES = (
     Table("iam_policy"),
     Table("iam_oidc_provider"),
     Table("iam_service_account", "key_id"),
-    Table("iam_session", sealed_for="access-key:session:{id}"),
-    Table("second_factor", sealed_for="second-factor:{user_id}"),
+    Table("iam_session"),
+    Table("second_factor"),
     Table("account_metadata", "tenant_id"),
-    Table("temp_url_key", sealed_for="temp-url-key:{id}", where="bucket_id IS NULL"),
+    Table("temp_url_key", where="bucket_id IS NULL"),
 )
 ALL = (*IDENTITIES, NAMES)
 

@@ -19,11 +19,10 @@ from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.notifications import Notifications
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
-from buckets.containers import open_key
+from buckets.containers import open_key, seal_key
 from buckets.models import Bucket, BucketDocument, TempUrlKey
 from buckets.storage_classes import REGISTERED, check_transitions, with_built_in
 from buckets.values import BucketView
-from objstore_core.base import crypto
 from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers import statements
 from objstore_core.kms import control as kms
@@ -92,7 +91,7 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     keys = TempUrlKey.objects.filter(bucket=bucket)
     keys.exclude(id__in=[key["id"] for key in settings["temp_url_keys"]]).delete()
     for key in settings["temp_url_keys"]:
-        sealed = crypto.seal(bytes.fromhex(key["secret"]), f"temp-url-key:{key['id']}")
+        sealed = seal_key(key["id"], bytes.fromhex(key["secret"]))
         keys.get_or_create(id=key["id"], defaults=key | {"secret": sealed, "bucket": bucket})
     Holding.objects.filter(pk=bucket.id).update(dormant=settings["dormant"])
 

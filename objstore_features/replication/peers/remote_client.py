@@ -16,6 +16,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from objstore_core.base.io import deadline
 from objstore_core.base.io.streams import PIECE
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.keyring import keyring
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers import unknown_elements
@@ -52,7 +53,7 @@ CLIENT_ERRORS = (BotoCoreError, ClientError, urllib3.exceptions.HTTPError, OSErr
 
 
 def secret_of(remote: Remote) -> str:
-    return keyring().open(bytes(remote.secret), f"remote:{remote.id}")
+    return keyring().open_column(sealed_column(Remote, "secret"), remote.secret, remote.id)
 
 
 def error_code(error: Exception) -> str:

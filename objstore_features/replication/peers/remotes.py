@@ -22,6 +22,7 @@ from objstore_core.base.errors import (
 from objstore_core.base.io import deadline
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.dependents import Dependent
+from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import accounts, audit
 from objstore_core.tenants.keyring import keyring
 from objstore_features.replication.formats.manifest import PROTOCOL, SUBRESOURCE
@@ -122,7 +123,7 @@ def _set_connection(
         )
     if not (secret and _WORD.fullmatch(remote.access_key)):
         raise InvalidArgument("A remote needs an access key and a secret key.")
-    remote.secret = keyring().seal(secret, f"remote:{remote.id}")
+    remote.secret = keyring().seal_column(sealed_column(Remote, "secret"), secret, remote.id)
 
 
 def _check_claims(remote: Remote) -> None:
