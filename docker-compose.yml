@@ -111,7 +111,7 @@ services:
     command: ["python", "-m", "objstore_site.serve", "gateway", "--with-metrics"]
     ports: ["127.0.0.1:${OBJSTORE_S3_PORT:-9000}:9000"]
     healthcheck:
-      test: ["CMD", "python", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:9000/ready', timeout=5)"]
+      test: ["CMD", "python", "-c", "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9000/ready', timeout=5)"]
       interval: 5s
       retries: 24
 

@@ -99,6 +99,7 @@ nav:
   - Reference:
       - commands.md
       - configuration.md
+      - outbound.md
       - s3-compatibility.md
       - performance.md
       - repository/CHANGELOG.md

@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from importlib import import_module
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -14,19 +15,19 @@ from urllib.parse import unquote, urlsplit
 import orjson
 import urllib3
 from redis.exceptions import RedisError
-from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
+from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ProxyError, SSLError
 
 from objstore_core.base import clock
 from objstore_core.base.io import deadline
+from objstore_core.base.outbound import for_urllib3, policy
 from objstore_core.base.settings.redis_url import RedisAddress
 
 # For the whole exchange of one message, connecting included.
 TIMEOUT_S = 5.0
-# Shorter, so that an unreachable target can be told from a slow answer.
-_CONNECT_TIMEOUT_S = 4.0
 _MAX_CONNECTIONS = 8
 _NO_ROUTE = 312
 _MAX_RESPONSE_BYTES = 64 << 10
+_UNREACHABLE = (ConnectTimeoutError, NewConnectionError, ProxyError, SSLError)
 
 Send = Callable[[dict[str, Any]], None]
 
@@ -86,7 +87,7 @@ def _webhook(name: str, destination: Destination) -> Iterator[Send]:
         try:
             response = pool.request(
                 "POST",
-                destination.url,
+                url._replace(auth=None).url,  # a proxy would log the password
                 body=body,
                 headers=headers,
                 redirect=False,
@@ -95,13 +96,17 @@ def _webhook(name: str, destination: Destination) -> Iterator[Send]:
             response.read(_MAX_RESPONSE_BYTES)
             response.close()
         except urllib3.exceptions.HTTPError as error:
-            is_outage = isinstance(error, ConnectTimeoutError | NewConnectionError | SSLError)
-            raise SendFailed(str(error), is_outage=is_outage) from error
+            raise SendFailed(str(error), is_outage=isinstance(error, _UNREACHABLE)) from error
+        if response.status == HTTPStatus.PROXY_AUTHENTICATION_REQUIRED:
+            raise SendFailed("The proxy answered 407. Check its credentials.", is_outage=True)
         if not 200 <= response.status < 300:
             raise SendFailed(f"The webhook answered {response.status}.", response.status)
 
-    timeout = urllib3.Timeout(connect=_CONNECT_TIMEOUT_S, read=TIMEOUT_S)
-    with urllib3.PoolManager(retries=False, timeout=timeout, maxsize=_MAX_CONNECTIONS) as pool:
+    try:
+        pool = for_urllib3.pool_for(url.url, deadline_s=TIMEOUT_S, connections=_MAX_CONNECTIONS)
+    except policy.BadSetting as error:
+        raise SendFailed(str(error), is_outage=True) from error
+    with pool:
         yield _bounded(name, send, is_outage=False)
 
 

@@ -72,12 +72,17 @@ def _listening_socket(site: Site) -> socket.socket:
     return socket.create_server((ip, 0), family=family)
 
 
-async def _serve(site: Site) -> None:
-    listener = _listening_socket(site)
+def _client_session(site: Site) -> aiohttp.ClientSession:
+    """For other agents, etcd and Patroni, which are never reached through a proxy."""
     connector = aiohttp.TCPConnector(
         ssl=certificates.client_context(site.membership), limit=0, ttl_dns_cache=5
     )
-    async with aiohttp.ClientSession(connector=connector) as session:
+    return aiohttp.ClientSession(connector=connector, trust_env=False)
+
+
+async def _serve(site: Site) -> None:
+    listener = _listening_socket(site)
+    async with _client_session(site) as session:
         agent = Agent(site, replace(site.profile, agent_port=listener.getsockname()[1]), session)
         endpoints = Endpoints(agent)
         if agent.roster.is_ha:

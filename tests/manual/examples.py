@@ -15,6 +15,7 @@ REFERENCE = {
     "configuration.md",
     "dashboard.md",
     "index.md",
+    "outbound.md",
     "performance.md",
     "s3-compatibility.md",
     "security.md",

@@ -12,6 +12,9 @@ from s3transfer.manager import TransferManager
 from storages.backends.s3 import S3Storage
 from storages.utils import clean_name
 
+from objstore_core.base.config import environment
+from objstore_core.base.outbound import for_botocore
+
 # Each repeated PUT of a blob leaves one more version.
 _MAX_VERSIONS = 100
 
@@ -30,6 +33,23 @@ class TierS3Storage(S3Storage):  # type: ignore[misc]  # django-storages has no 
         )
         # One thread at a time uses an instance, so it needs no session for each thread.
         self._connections = SimpleNamespace()
+
+    def _create_session(self) -> Any:
+        session, client = super()._create_session(), self.client_config
+        # As botocore does. Its timeouts stay too: that for connecting also limits each write.
+        bundle = session._session.get_config_variable("ca_bundle")
+        bundle = bundle or environment().get("REQUESTS_CA_BUNDLE") or True
+        has_own_authorities = self.verify not in (None, True)
+        transport = for_botocore.Transport(
+            verify=bundle if self.verify is None else self.verify,
+            has_own_authorities=has_own_authorities,
+            proxies=client.proxies,
+            proxies_config=client.proxies_config,
+            client_cert=client.client_cert,
+            timeout=(client.connect_timeout, client.read_timeout),
+        )
+        session.events.register_last("before-send.s3", transport.send)
+        return session
 
     def _open(self, name: str, mode: str = "rb") -> Any:
         if self.gzip:

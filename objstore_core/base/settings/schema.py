@@ -37,6 +37,7 @@ from objstore_core.base.settings.sections import (
     Namespace,
     Nodes,
     Oidc,
+    Outbound,
     Packing,
     Proof,
     Proxy,
@@ -65,6 +66,7 @@ class Config:
     graphql: Graphql
     oidc: Oidc
     tls: Tls
+    outbound: Outbound
     proxy: Proxy
     metrics: Metrics
     nodes: Nodes

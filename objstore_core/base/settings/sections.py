@@ -146,6 +146,12 @@ class Tls:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Outbound:
+    """[Requests to outside services](outbound.md), such as webhooks, remotes, tiers and Vault."""
+    ca_file: Path | None = setting("", "PEM certificates of private authorities, which are trusted in addition to the system's.", kind=text.optional_path)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Proxy:
     """Reverse proxies in front of the S3 port and the console."""
     trusted: tuple[str, ...] = setting("", "IP addresses and CIDR networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.", kind=text.networks)

@@ -12,6 +12,7 @@ import hvac
 import requests
 
 from objstore_core.base.config import Kms, config
+from objstore_core.base.outbound import for_requests
 from objstore_core.kms.providers.base import ProviderError
 
 _thread = threading.local()
@@ -67,7 +68,10 @@ def _client(settings: Kms, token: str) -> Any:
             token=token,
             namespace=settings.vault_namespace or None,
             verify=str(settings.vault_ca_file) if settings.vault_ca_file else True,
-            timeout=settings.timeout_s,
+            timeout=for_requests.timeout(settings.timeout_s),
+        )
+        for_requests.configure(
+            _thread.client.adapter.session, has_own_authorities=bool(settings.vault_ca_file)
         )
         _thread.settings = (settings, token)
     return _thread.client

@@ -28,6 +28,7 @@ from objstore_core.base.errors import (
     InvalidIdentityToken,
 )
 from objstore_core.base.io import deadline
+from objstore_core.base.outbound import for_requests
 from objstore_core.tenants.iam import limits
 
 log = logging.getLogger("tenants.iam.oidc")
@@ -144,7 +145,16 @@ def request_options() -> dict[str, Any]:
     """What every request to an issuer passes to `requests`."""
     ca_file = config().oidc.ca_file
     verify_with = str(ca_file) if ca_file else True
-    return {"timeout": TIMEOUT_S, "allow_redirects": False, "verify": verify_with}
+    return {
+        "timeout": for_requests.timeout(TIMEOUT_S),
+        "allow_redirects": False,
+        "verify": verify_with,
+    }
+
+
+def configure_session(session: requests.Session) -> None:
+    """Prepare a session for requests to an issuer."""
+    for_requests.configure(session, has_own_authorities=bool(config().oidc.ca_file))
 
 
 def within_deadline(issuer: str, request: Callable[[], T]) -> T:
@@ -170,8 +180,9 @@ def _fetch_discovery(issuer: str) -> Discovery:
 
 
 def _fetch_json(url: str) -> Any:
-    body = b""
-    with requests.get(url, stream=True, **request_options()) as response:
+    body, session = b"", requests.Session()
+    configure_session(session)
+    with session, session.get(url, stream=True, **request_options()) as response:
         if response.status_code != 200:
             raise ValueError(f"{url} answered {response.status_code}")
         for chunk in response.iter_content(16 << 10):

@@ -39,6 +39,7 @@ def finish(redirect_uri: str, pending: Mapping[str, str], answer: Mapping[str, o
     metadata = oidc.discover(settings.login_issuer).metadata
     try:
         with _client(redirect_uri, _client_secret()) as client:
+            oidc.configure_session(client)
             request = partial(
                 client.fetch_token,
                 oidc.endpoint(metadata, "token_endpoint"),

@@ -11,6 +11,7 @@ import orjson
 import urllib3
 
 from objstore_core.base.io import deadline
+from objstore_core.base.outbound import for_urllib3, policy
 from objstore_features.cdn.credentials import Credentials
 
 TIMEOUT_S = 10.0
@@ -58,7 +59,7 @@ def request(method: str, url: str, headers: Mapping[str, str], body: bytes = b""
     host = urlsplit(url).netloc
 
     def exchange() -> Answer:
-        with urllib3.PoolManager(retries=False, timeout=TIMEOUT_S) as pool:
+        with for_urllib3.pool_for(url, deadline_s=TIMEOUT_S) as pool:
             response = pool.request(
                 method,
                 url,
@@ -76,5 +77,5 @@ def request(method: str, url: str, headers: Mapping[str, str], body: bytes = b""
         return deadline.call(f"CDN at {host}", exchange, timeout_s=TIMEOUT_S)
     except deadline.Expired as error:
         raise PurgeFailed(f"The {error}.") from error
-    except urllib3.exceptions.HTTPError as error:
+    except (urllib3.exceptions.HTTPError, policy.BadSetting) as error:
         raise PurgeFailed(f"{host} cannot be reached: {error.__cause__ or error}") from error

@@ -16,12 +16,13 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from objstore_core.base.io import deadline
 from objstore_core.base.io.streams import PIECE
+from objstore_core.base.outbound import policy
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.keyring import keyring
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers import unknown_elements
 
-CONNECT_S = 5
+CONNECT_S = policy.MAX_CONNECT_S
 # For a whole exchange, or for each stretch of a long transfer.
 ANSWER_S = 30.0
 # A page of a listing may take so many times as long.
@@ -63,20 +64,17 @@ def error_code(error: Exception) -> str:
 
 
 class RemoteClient:
-    """Has boto3's S3 operations. They raise one of `CLIENT_ERRORS`, as `deadline.Expired` is.
-
-    It trusts the system's certificates, as replication's own client does.
-    """
+    """Has boto3's S3 operations. They raise one of `CLIENT_ERRORS`, as `deadline.Expired` is."""
 
     def __init__(self, remote: Remote) -> None:
         # Loaded on first use: gateways import this module, and most never need it.
-        boto3, config, http, self._awsrequest = map(
-            importlib.import_module,
-            ("boto3", "botocore.config", "botocore.httpsession", "botocore.awsrequest"),
+        boto3, config, self._awsrequest = map(
+            importlib.import_module, ("boto3", "botocore.config", "botocore.awsrequest")
         )
+        http = importlib.import_module("objstore_core.base.outbound.for_botocore")
         self._name = f"The remote {remote.name}"
         self._remote, self.secret = remote, secret_of(remote)
-        self._http = http.URLLib3Session(
+        self._http = http.Transport(
             verify=ssl.get_default_verify_paths().cafile or True,
             timeout=(CONNECT_S, ANSWER_S),
             max_pool_connections=deadline.MAX_THREADS,

@@ -20,6 +20,7 @@ from objstore_core.base.errors import (
     NoSuchEntity,
 )
 from objstore_core.base.io import deadline
+from objstore_core.base.outbound import for_urllib3
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.dependents import Dependent
 from objstore_core.django_helpers.sealed_columns import sealed_column
@@ -212,8 +213,7 @@ def probe(remote: Remote) -> bool:
 
 
 def _ask_protocol(endpoint: str) -> urllib3.BaseHTTPResponse:
-    answer = urllib3.request(
-        "GET", f"{endpoint}/?{SUBRESOURCE}", timeout=CONNECT_S, retries=False, preload_content=False
-    )
-    answer.close()
+    with for_urllib3.pool_for(endpoint, deadline_s=2 * CONNECT_S) as pool:
+        answer = pool.request("GET", f"{endpoint}/?{SUBRESOURCE}", preload_content=False)
+        answer.close()
     return answer

@@ -16,12 +16,14 @@ from urllib.parse import quote, urlencode
 import aiohttp
 from yarl import URL
 
+from objstore_core.base.config import config
 from objstore_core.base.errors import (
     NoSuchKey,
     NoSuchObjectLockConfiguration,
     NoSuchUpload,
     StoreError,
 )
+from objstore_core.base.outbound import policy
 from objstore_core.base.signing.sigv4 import UNSIGNED
 from objstore_core.base.signing.sigv4_client import Signer
 from objstore_features.replication.errors import Down, Refused, Unavailable
@@ -37,7 +39,7 @@ from objstore_features.replication.peers.remote_client import (
 from objstore_features.replication.transfers.changes import READ_S
 
 _BUSY_STATUSES = (502, 503, 504)
-_DOWN_STATUSES = (429, 507)
+_DOWN_STATUSES = (407, 429, 507)
 _DOWN_CODES = ("InvalidAccessKeyId", "InvalidBucketState", "NoSuchBucket")
 _NOT_FOUND: dict[str, type[StoreError]] = {
     "NoSuchKey": NoSuchKey,
@@ -64,6 +66,7 @@ class RemoteBucket:
         self._endpoint, self._bucket = remote.endpoint, bucket
         self._signer = Signer(remote.access_key, secret_of(remote), remote.region)
         self._session: aiohttp.ClientSession | None = None
+        self._tunnel_headers: dict[str, str] = {}
         self._bandwidth = bandwidth
         self._free_at = 0.0
 
@@ -108,6 +111,28 @@ class RemoteBucket:
         if self._session is not None:
             await self._session.close()
 
+    def _open_session(self) -> aiohttp.ClientSession:
+        uses_tls = self._endpoint.startswith("https:")
+        try:
+            proxy = policy.proxy_for(self._endpoint)
+            # aiohttp has the system's authorities loaded already.
+            needs_context = config().outbound.ca_file and (uses_tls or (proxy and proxy.uses_tls))
+            tls = policy.tls_context() if needs_context else True
+        except policy.BadSetting as error:
+            raise Down(str(error)) from error
+        self._tunnel_headers = proxy.headers if proxy else {}
+        return aiohttp.ClientSession(
+            connector=aiohttp.TCPConnector(ssl=tls),
+            proxy=proxy.url if proxy else None,
+            # Without a tunnel, the proxy reads each request itself.
+            headers={} if uses_tls else self._tunnel_headers,
+            timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_S),
+            skip_auto_headers=("Content-Type", "Accept-Encoding"),
+            cookie_jar=aiohttp.DummyCookieJar(),
+            auto_decompress=False,
+            middlewares=(_never_repeat,),
+        )
+
     async def _exchange(
         self,
         method: str,
@@ -118,13 +143,7 @@ class RemoteBucket:
         limit_bytes: int,
     ) -> tuple[Mapping[str, str], bytes]:
         if self._session is None:
-            self._session = aiohttp.ClientSession(
-                timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_S),
-                skip_auto_headers=("Content-Type", "Accept-Encoding"),
-                cookie_jar=aiohttp.DummyCookieJar(),
-                auto_decompress=False,
-                middlewares=(_never_repeat,),
-            )
+            self._session = self._open_session()
         document = bytearray()
         try:
             async with asyncio.timeout(remote_client.ANSWER_S + extra_s) as deadline:
@@ -135,11 +154,14 @@ class RemoteBucket:
                     headers=headers,
                     data=data,
                     allow_redirects=False,
+                    proxy_headers=self._tunnel_headers,
                 ) as response:
                     async for piece in response.content.iter_any():
                         document += piece
                         if len(document) > limit_bytes:
                             raise Unavailable("The remote's answer is too long.")
+        except aiohttp.ClientHttpProxyError as error:
+            raise Down(f"The proxy answered {error.status} {error.message}.") from error
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
             raise Down(str(error)) from error
         except (aiohttp.ClientError, TimeoutError) as error:
