@@ -1,11 +1,14 @@
-"""A cluster of release 4fc61f5 is upgraded host by host and then converted, all under load."""
+"""Clusters of earlier releases are upgraded host by host, under load."""
 
+import compileall
 import itertools
 import os
+import re
 import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
@@ -14,21 +17,17 @@ from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 from tests.support.repository import REPOSITORY
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 
 
-@pytest.fixture
-def old_release(tmp_path):
+def check_out(release, directory):
     archive = subprocess.run(
-        ["git", "archive", "4fc61f5"], cwd=REPOSITORY, capture_output=True, check=False
+        ["git", "archive", release], cwd=REPOSITORY, capture_output=True, check=False
     )
     if archive.returncode:
-        pytest.skip("This checkout lacks the history of release 4fc61f5.")
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
-    # That release's settings look for Chart.js in django-unfold, which is no longer installed.
-    (tmp_path / "unfold/static/unfold/js/chart").mkdir(parents=True)
-    (tmp_path / "unfold/__init__.py").touch()
-    return tmp_path
+        pytest.skip(f"This checkout lacks the history of release {release}.")
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    compileall.compile_dir(directory, rx=re.compile(f"^{directory}/tests/"), quiet=1)
 
 
 def run_from(host, directory):
@@ -66,12 +65,54 @@ class Load:
             except Exception as error:
                 self.failures.append((s3.meta.endpoint_url, key, error))
 
+    def check(self, s3):
+        for key, body in self.written.items():
+            assert s3.get_object(Bucket="load", Key=key)["Body"].read() == body
 
-def test_no_request_fails(old_release):
+
+def upgrade(host):
+    run_from(host, REPOSITORY)
+    host.manage("cluster", "prepare-restart")
+    host.stop()
+    host.start()
+
+
+def test_no_request_fails_while_a_highly_available_cluster_of_b1a71524_is_upgraded(tmp_path):
+    check_out("b1a71524", tmp_path)
+    with cluster_of_hosts() as cluster:
+        first, second, third = hosts = [cluster.new_host() for _ in range(3)]
+        for host in hosts:
+            run_from(host, tmp_path)
+        first.manage("cluster", "init", "--address", first.address, "--zone", first.zone)
+        first.run_command += map(str, first.drives)
+        first.start()
+        cluster.access = first.access
+        cluster.join(second)
+        cluster.join(third)
+        assert cluster.settled() is first
+        cluster.wait_for_policy("rep-3")
+        cluster.client(first).create_bucket(Bucket="load")
+        backup = first.manage_json("backup", "create")
+        load = Load(cluster)
+
+        for host in (third, second, first):
+            load.during(partial(upgrade, host), [other for other in hosts if other is not host])
+            cluster.settled()
+
+        load.check(cluster.client(first))
+        assert third.manage_json("backup", "verify", backup["id"])["passed"]
+
+
+@pytest.mark.extended
+def test_no_request_fails_while_a_cluster_of_4fc61f5_is_upgraded_and_converted(tmp_path):
+    check_out("4fc61f5", tmp_path)
+    # That release's settings look for Chart.js in django-unfold, which is no longer installed.
+    (tmp_path / "unfold/static/unfold/js/chart").mkdir(parents=True)
+    (tmp_path / "unfold/__init__.py").touch()
     with cluster_of_hosts(drives=3) as cluster:
         first, second, third = hosts = [cluster.new_host() for _ in range(3)]
         for host in hosts:
-            run_from(host, old_release)
+            run_from(host, tmp_path)
         first.manage("cluster", "init", "--address", first.address, "--zone", first.zone, "--tls")
         first.run_command = [sys.executable, "-m", "objstore_site.local", *map(str, first.drives)]
         first.start()
@@ -83,14 +124,7 @@ def test_no_request_fails(old_release):
         load = Load(cluster)
 
         for host in (third, second, first):
-
-            def upgrade(host=host):
-                run_from(host, REPOSITORY)
-                host.manage("cluster", "prepare-restart")
-                host.stop()
-                host.start()
-
-            load.during(upgrade, [other for other in hosts if other is not host])
+            load.during(partial(upgrade, host), [other for other in hosts if other is not host])
             if host is second:
                 assert "No agent answers" in host.command("cluster", "enable-ha").stderr
         assert not (first.home / "etcd").exists()
@@ -102,6 +136,4 @@ def test_no_request_fails(old_release):
         load.during(convert, hosts)
         assert cluster.settled() is first
         load.during(first.stop, [second, third])
-        s3 = cluster.client(third)
-        for key, body in load.written.items():
-            assert s3.get_object(Bucket="load", Key=key)["Body"].read() == body
+        load.check(cluster.client(third))
