@@ -13,7 +13,7 @@ from objstore_core.tenants import accounts
 from tests.support.console import save
 from tests.support.repository import PACKAGES
 
-OURS = [config for config in apps.get_app_configs() if config.label in PACKAGES]
+OURS = [config for config in apps.get_app_configs() if config.name.partition(".")[0] in PACKAGES]
 MODELS = sorted(
     (model for config in OURS for model in config.get_models()), key=lambda m: m._meta.label
 )
