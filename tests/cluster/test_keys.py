@@ -60,7 +60,6 @@ def two_hosts(tmp_path, *flags):
             second.stop()
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(600)
 def test_two_hosts_rotate_both_keys_without_a_failed_request(tmp_path):
     with two_hosts(tmp_path) as (first, second, login):

@@ -14,7 +14,7 @@ from tests.support.accounts import client_for
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.timeout(1200)
 
 
 @pytest.fixture
@@ -77,6 +77,7 @@ def test_two_hosts_are_no_less_available_than_one_and_the_second_can_take_over(c
     assert len(list(first.home.glob("postgresql.*"))) == 1
 
 
+@pytest.mark.extended
 def test_a_wiped_primary_rejoins_in_one_step_and_all_return_from_a_power_cut(cluster):
     first, second, third = grow(cluster)
     assert cluster.settled() is first
@@ -104,6 +105,7 @@ def test_a_wiped_primary_rejoins_in_one_step_and_all_return_from_a_power_cut(clu
     cluster.settled()
 
 
+@pytest.mark.extended
 def test_a_member_changes_its_address_loses_its_etcd_and_falls_behind(cluster):
     first, second, third = grow(cluster, "--tls")
     cluster.settled()
@@ -139,6 +141,7 @@ def test_a_member_changes_its_address_loses_its_etcd_and_falls_behind(cluster):
     assert_holds(cluster, first, "meanwhile")
 
 
+@pytest.mark.extended
 def test_a_host_in_a_third_zone_takes_a_seat_and_hosts_are_removed(cluster):
     first, second, third = grow(cluster, zones=("a", "a", "b"))
     cluster.settled()
@@ -168,6 +171,7 @@ def test_a_host_in_a_third_zone_takes_a_seat_and_hosts_are_removed(cluster):
     assert_holds(cluster, left, "before")
 
 
+@pytest.mark.extended
 def test_a_cluster_without_ha_is_converted_while_it_takes_writes(cluster):
     first, second, third = grow(cluster, "--no-ha", "--tls")
     assert not list(second.home.glob("postgresql")) + list(first.home.glob("etcd"))
@@ -202,6 +206,7 @@ def test_a_cluster_without_ha_is_converted_while_it_takes_writes(cluster):
     assert_holds(cluster, third, *written)
 
 
+@pytest.mark.extended
 def test_one_command_rebuilds_the_database_of_a_lost_first_host(cluster):
     first, second, third = grow(cluster, "--no-ha")
     write(cluster, first, "before")
@@ -220,6 +225,7 @@ def test_one_command_rebuilds_the_database_of_a_lost_first_host(cluster):
     assert_holds(cluster, first, "before")
 
 
+@pytest.mark.extended
 def test_a_running_cluster_goes_back_to_a_time_after_a_failover_and_a_key_rotation(cluster):
     first, second, third = grow(cluster, "--tls")
     cluster.settled()
@@ -251,6 +257,7 @@ def test_a_running_cluster_goes_back_to_a_time_after_a_failover_and_a_key_rotati
     assert_holds(cluster, first, "archived", "backed-up")
 
 
+@pytest.mark.extended
 def test_hosts_are_known_by_ipv6_addresses_and_names(cluster):
     first = cluster.found("--tls", address="::1")
     second = cluster.join(address="localhost")
