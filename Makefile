@@ -14,9 +14,12 @@ PYTEST_WORKERS ?= 3
 # Tests run shuffled, the same way each time: what passed here is what passes elsewhere. Other numbers try other orders.
 TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
-TESTS ?= tests
+# TESTS=PATH runs all tests below PATH, whichever of the two suites they belong to (see tests/system.txt).
+TESTS ?=
+SELECT = $(or $(TESTS),--suite $(1) tests)
+COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-quick test-extended lint types docs docs-serve format bench chaos cluster-test deploy-check clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-system test-quick test-extended coverage lint types docs docs-serve format bench chaos cluster-test deploy-check clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -63,16 +66,31 @@ $(VENV)/.installed-clients: $(STAMP) requirements/clients.txt requirements/clien
 
 venv-test: venv $(VENV)/.installed-clients
 
-test: venv-test ## Run the test suite on real PostgreSQL and Redis
+test: $(if $(TESTS),venv-test,venv) ## Test every package on real PostgreSQL and Redis, within ten minutes
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) $(TESTS)
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) --durations 15 $(call SELECT,main)
 
-test-quick: venv ## The unit and architecture tests, without start-up, rebuild and clusters
+test-system: venv-test ## Run the other tests of CI: clusters, faults, upgrades, real clients and a browser
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster)" tests/architecture tests/unit \
-		--ignore tests/objstore_site --ignore tests/storage_nodes/journal/rebuild
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) --durations 15 $(call SELECT,system)
 
-test-extended: venv ## What `make test` leaves out: slow whole-store tests, and the manual's examples that need their own store
+# Measuring slows every process down, hence the longer timeout. A failed test fails the target, but after the report.
+MEASURE = $(COVERAGE) run -m pytest $(PYTEST_FLAGS) --timeout 900 --junitxml build/coverage/$(1).xml $(call SELECT,$(1))
+
+coverage: venv-test ## Run `test` and `test-system`, and report line and branch coverage by package
+	@$(COMPILE)
+	@rm -rf build/coverage
+	status=0; \
+	$(call MEASURE,main) || status=$$?; \
+	$(if $(TESTS),,$(call MEASURE,system) || status=$$?;) \
+	$(COVERAGE) combine --quiet && $(PYTHON) -m tests.support.coverage_report && exit $$status
+
+test-quick: venv ## A part of `test`: the architecture, the lower layers and the S3 protocol, without a live store
+	@$(COMPILE)
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster or extended)" --suite main tests \
+		$(addprefix --ignore tests/,smoke objstore_site objstore_features objstore_api/s3/live objstore_api/rest objstore_api/swift objstore_api/graphql objstore_api/dashboard)
+
+test-extended: venv ## What CI leaves out: slow whole-store tests, and the manual's examples that need their own store
 	@$(COMPILE)
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/objstore_features/namespace/cells tests/manual
 

@@ -13,19 +13,36 @@ from __future__ import annotations
 import gc
 import os
 from collections.abc import Iterator
+from pathlib import Path
 
 import hypothesis
 import pytest
 from django.conf import settings
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
 
-from tests.support import scheduling, session
+from tests.support import scheduling, session, suites
 from tests.support.fixtures import disarmed, operator  # noqa: F401
 
 hypothesis.settings.register_profile(
     "house", derandomize=True, deadline=None, print_blob=True, database=None
 )
 hypothesis.settings.load_profile("house")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--suite",
+        choices=suites.SUITES,
+        help="collect only the tests of `make test` (main) or of `make test-system` (system)",
+    )
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Leave out the other suite's modules before they are imported."""
+    suite = config.getoption("suite")
+    if suite and not suites.may_hold(os.path.relpath(collection_path, config.rootpath), suite):
+        return True
+    return None
 
 
 def pytest_configure(config: pytest.Config) -> None:
