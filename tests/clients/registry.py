@@ -1,5 +1,5 @@
-"""Every client of the matrix by its name: those tried by `make test`, and the others, tried by
-`make clients`.
+"""Every client of the matrix by its name: those tried by `make test-system`, and the others,
+tried by `make clients`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def _s3fs(account: Account, bucket: str, scratch: Path) -> Client:
     program = installed.PROGRAMS / "s3fs_client.py"
     command: list[str | Path] = [installed.S3FS_PYTHON, program]
     if not installed.S3FS_PYTHON.exists():
-        pytest.fail("s3fs is not installed: `make test` and `make clients` make its environment")
+        pytest.fail("s3fs is not installed: `make venv-test` makes its environment")
     return Program(account, bucket, scratch, command=command)
 
 
