@@ -56,7 +56,7 @@ def test_the_catalogue_knows_every_command_and_lists_only_ours():
     listed = catalogue.COMMANDS.keys() - {*catalogue.MODULES, *catalogue.BUILT_IN}
 
     assert listed | catalogue.UNLISTED == installed.keys()
-    assert {installed[name] for name in listed} <= set(PACKAGES)
+    assert {installed[name].partition(".")[0] for name in listed} <= set(PACKAGES)
 
 
 @pytest.mark.parametrize("name", catalogue.COMMANDS)
