@@ -39,10 +39,11 @@ class TierS3Storage(S3Storage):  # type: ignore[misc]  # django-storages has no 
         # As botocore does. Its timeouts stay too: that for connecting also limits each write.
         bundle = session._session.get_config_variable("ca_bundle")
         bundle = bundle or environment().get("REQUESTS_CA_BUNDLE") or True
-        has_own_authorities = self.verify not in (None, True)
+        verify = bundle if self.verify is None else self.verify
         transport = for_botocore.Transport(
-            verify=bundle if self.verify is None else self.verify,
-            has_own_authorities=has_own_authorities,
+            verify=verify,
+            has_own_authorities=self.verify not in (None, True),
+            trusts_system=verify is True,
             proxies=client.proxies,
             proxies_config=client.proxies_config,
             client_cert=client.client_cert,

@@ -15,7 +15,8 @@ class Transport:
     """Sends the requests of a client that has `send` as its `before-send` handler.
 
     `options` go to botocore's HTTP session. With `has_own_authorities`, `verify` alone decides
-    which servers are trusted. `proxies` replace those of the environment.
+    which servers are trusted. Without `trusts_system`, it replaces only the system's authorities.
+    `proxies` replace those of the environment.
     """
 
     def __init__(
@@ -23,11 +24,13 @@ class Transport:
         *,
         verify: str | bool,
         has_own_authorities: bool = False,
+        trusts_system: bool = True,
         proxies: Mapping[str, str] | None = None,
         **options: Any,
     ) -> None:
         self._options = options | {"verify": verify}
         self._has_own_authorities = has_own_authorities
+        self._trusts_system = trusts_system
         self._proxies = proxies
         self._sessions: dict[tuple[str, str | None], Any] = {}
         self._lock = threading.Lock()
@@ -62,11 +65,15 @@ class Transport:
             options["proxies_config"] = bundle | (options.get("proxies_config") or {})
         elif scheme == "http":
             return URLLib3Session(**options)
-        return _TrustingSession(**options)
+        return _TrustingSession(self._trusts_system, **options)
 
 
 class _TrustingSession(URLLib3Session):  # type: ignore[misc]  # botocore has no types
+    def __init__(self, trusts_system: bool, **options: Any) -> None:
+        self._trusts_system = trusts_system
+        super().__init__(**options)
+
     def _get_ssl_context(self) -> Any:
         context = super()._get_ssl_context()
-        policy.add_authorities(context)
+        policy.add_authorities(context, trusts_system=self._trusts_system)
         return context

@@ -9,14 +9,19 @@ from typing import Any
 import requests
 from requests.adapters import HTTPAdapter
 
+from objstore_core.base.config import environment
 from objstore_core.base.outbound import policy
+
+# requests itself loads the bundle that one of these names.
+_BUNDLE_VARIABLES = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 
 
 def configure(session: requests.Session, *, has_own_authorities: bool) -> None:
     """Make a session follow the policy. Its requests may then raise `policy.BadSetting`.
 
     With `has_own_authorities`, servers are verified only by the file that `verify` names.
-    Otherwise that file, which is certifi's or `REQUESTS_CA_BUNDLE`, adds to the policy's.
+    Otherwise `REQUESTS_CA_BUNDLE` or `CURL_CA_BUNDLE` replaces the system's authorities, and
+    without those, certifi's bundle adds to them.
     """
     adapter = _Adapter(has_own_authorities)
     for prefix in ("http://", "https://"):
@@ -34,10 +39,12 @@ class _Adapter(HTTPAdapter):
     def __init__(self, has_own_authorities: bool) -> None:
         super().__init__()
         self._has_own_authorities = has_own_authorities
+        has_bundle = any(map(environment().get, _BUNDLE_VARIABLES))
+        self._trusts_system = not (has_own_authorities or has_bundle)
 
     @cached_property
     def _context(self) -> ssl.SSLContext:
-        return policy.tls_context()
+        return policy.tls_context(trusts_system=self._trusts_system)
 
     def send(self, request: Any, *args: Any, **options: Any) -> requests.Response:
         # After a redirect, the session adds this by its own reading of the environment.
@@ -54,7 +61,7 @@ class _Adapter(HTTPAdapter):
 
     def proxy_manager_for(self, proxy: str, **options: Any) -> Any:
         if proxy.startswith("https:") and proxy not in self.proxy_manager:
-            options["proxy_ssl_context"] = policy.tls_context()
+            options["proxy_ssl_context"] = policy.tls_context(trusts_system=self._trusts_system)
         return super().proxy_manager_for(proxy, **options)
 
     def cert_verify(self, conn: Any, url: str, verify: Any, cert: Any) -> None:

@@ -62,16 +62,20 @@ def connect_timeout_s(deadline_s: float) -> float:
     return min(MAX_CONNECT_S, 0.8 * deadline_s)
 
 
-def tls_context() -> ssl.SSLContext:
+def tls_context(*, trusts_system: bool = True) -> ssl.SSLContext:
     """A new client context with `add_authorities`. It takes tens of milliseconds to load."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    add_authorities(context)
+    add_authorities(context, trusts_system=trusts_system)
     return context
 
 
-def add_authorities(context: ssl.SSLContext) -> None:
-    """Trust the system's authorities, and those of `outbound.ca_file`."""
-    context.load_default_certs()
+def add_authorities(context: ssl.SSLContext, *, trusts_system: bool = True) -> None:
+    """Trust the system's authorities, and those of `outbound.ca_file`.
+
+    `trusts_system` is false for a client whose operator has named a bundle to use instead.
+    """
+    if trusts_system:
+        context.load_default_certs()
     if ca_file := config().outbound.ca_file:
         try:
             context.load_verify_locations(ca_file)

@@ -245,6 +245,7 @@ def test_an_unusable_setting_fails_the_request(client, service, monkeypatch, tmp
 @pytest.mark.parametrize("client", [client for client in CLIENTS if client is not replication])
 def test_ssl_cert_file_is_trusted(client, service, authority, monkeypatch):
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+    monkeypatch.delenv("REQUESTS_CA_BUNDLE")
 
     with override(outbound={"ca_file": None}):
         client(service)
@@ -252,16 +253,51 @@ def test_ssl_cert_file_is_trusted(client, service, authority, monkeypatch):
     assert service.requests
 
 
-@pytest.mark.parametrize(
+each_bundle_variable = pytest.mark.parametrize(
     ("client", "variable"),
     [
         (vault_transit, "REQUESTS_CA_BUNDLE"),
+        (vault_transit, "CURL_CA_BUNDLE"),
         (oidc_discovery, "REQUESTS_CA_BUNDLE"),
+        (oidc_token, "REQUESTS_CA_BUNDLE"),
         (s3_storage, "REQUESTS_CA_BUNDLE"),
         (s3_storage, "AWS_CA_BUNDLE"),
     ],
 )
+
+
+@each_bundle_variable
+def test_a_bundle_replaces_the_systems_authorities_but_not_the_ca_file(
+    client, variable, service, authority, other_authority, monkeypatch
+):
+    monkeypatch.delenv("REQUESTS_CA_BUNDLE")
+    monkeypatch.setenv(variable, str(other_authority.file))
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+
+    with override(outbound={"ca_file": None}):
+        failure_of(client, service)
+    client(service)
+
+    assert service.requests
+
+
+@pytest.mark.parametrize("client", [vault_transit, oidc_discovery, s3_storage])
+@each_scheme
+@pytest.mark.parametrize("proxy", ["https"], indirect=True)
+def test_a_bundle_replaces_the_systems_authorities_for_the_proxy_too(
+    client, service, proxy, authority, monkeypatch
+):
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+
+    with override(outbound={"ca_file": None}):
+        failure_of(client, service)
+
+    assert proxy.requests == []
+
+
+@each_bundle_variable
 def test_a_library_keeps_its_own_variable(client, variable, service, authority, monkeypatch):
+    monkeypatch.delenv("REQUESTS_CA_BUNDLE")
     monkeypatch.setenv(variable, str(authority.file))
 
     with override(outbound={"ca_file": None}):
