@@ -25,6 +25,7 @@ PIP_INSTALL += ["--no-index", "--no-deps", "--no-build-isolation"]
 FOREIGN = [
     name for name in (*PACKAGES, *MOVED) if re.fullmatch("(?!objstore_|storage_)[^.]+", name)
 ]
+STALE_FILES = ("build/lib/core/errors.py", "build/lib/buckets/management/commands/bucket.py")
 NEW_FILES = [
     "added/__init__.py",
     "added/inner/__init__.py",
@@ -36,13 +37,13 @@ NEW_FILES = [
 
 @pytest.fixture(scope="module")
 def source(tmp_path_factory):
-    """A copy of the sources, with one package more."""
+    """A copy of the sources, with one package more and what an earlier `pip install .` left."""
     source = tmp_path_factory.mktemp("source")
     for name in (*PACKAGES, "requirements", "benchmarks"):
         shutil.copytree(REPOSITORY / name, source / name)
     for name in ("pyproject.toml", "setup.py", "objstore_aliases.py", "README.md", "LICENSE"):
         shutil.copy(REPOSITORY / name, source)
-    for name in NEW_FILES:
+    for name in (*NEW_FILES, *STALE_FILES):
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).touch()
     return source
@@ -105,6 +106,12 @@ def files(root):
 def test_the_wheel_holds_every_file_of_every_source_package(installed):
     assert files(installed) == files(REPOSITORY)
     assert [name for name in NEW_FILES if not (installed / name).exists()] == []
+
+
+def test_the_wheel_holds_nothing_of_an_earlier_build(installed):
+    stale = [name.removeprefix("build/lib/") for name in STALE_FILES]
+
+    assert [name for name in stale if (installed / name).exists()] == []
 
 
 def test_the_wheel_has_nine_top_level_names(installed):
