@@ -8,6 +8,7 @@ import sys
 
 import pytest
 from django.apps import apps
+from django.conf import settings
 
 import objstore_aliases
 from tests.support.repository import PACKAGES, REPOSITORY, modules
@@ -148,3 +149,21 @@ def test_apps_keep_their_released_labels():
         "objstore_backup", "objstore_inventory", "objstore_namespace", "objstore_site",
         "replication", "storage_nodes", "tenants", "workers",
     }  # fmt: skip
+
+
+def test_a_users_settings_may_list_the_apps_by_their_old_paths(python, tmp_path):
+    old_path = {new: old for old, new in reversed(objstore_aliases.MOVED.items())}
+    listed = [old_path.get(name, name) for name in settings.INSTALLED_APPS]
+    own = f"from objstore_site.settings import *\nINSTALLED_APPS = {listed}"
+    write(tmp_path / "own_settings.py", own)
+    code = """
+import os, django.apps
+os.environ["DJANGO_SETTINGS_MODULE"] = "own_settings"
+django.setup()
+print(*(f"{app.label}={app.name}" for app in django.apps.apps.get_app_configs()))
+"""
+
+    assert {"dashboard", "kms", "objstore_events", "replication"} < set(listed)
+    assert python("-c", code).split() == [
+        f"{app.label}={app.name}" for app in apps.get_app_configs()
+    ]
