@@ -3,6 +3,7 @@
 import ast
 import os
 import re
+import shutil
 import subprocess
 import sys
 
@@ -167,3 +168,10 @@ print(*(f"{app.label}={app.name}" for app in django.apps.apps.get_app_configs())
     assert python("-c", code).split() == [
         f"{app.label}={app.name}" for app in apps.get_app_configs()
     ]
+
+
+def test_python_starts_quietly_if_only_the_start_file_is_left(tmp_path):
+    shutil.copy(REPOSITORY / "requirements" / "objstore_aliases.pth", tmp_path)
+    command = [sys.executable, "-I", "-S", "-c", "import site; site.addsitedir('.')"]
+
+    assert subprocess.check_output(command, cwd=tmp_path, stderr=subprocess.STDOUT) == b""
