@@ -27,22 +27,28 @@ USER, PASSWORD = "store", "p@ss/word"
 class Authority:
     """`file` is its certificate, and `server` a context for service.test and proxy.test."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, *, has_alternative_names=True):
         own_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
         issuer = x509.Name.from_rfc4514_string(f"CN={directory.name}")
         now, day, pem = datetime.now(UTC), timedelta(days=1), serialization.Encoding.PEM
 
-        def issue(subject, holder, extension):
+        def issue(subject, holder, *extensions):
             serial, public = x509.random_serial_number(), holder.public_key()
             builder = x509.CertificateBuilder(issuer, subject, public, serial, now - day, now + day)
-            signed = builder.add_extension(extension, critical=False).sign(own_key, hashes.SHA256())
-            return signed.public_bytes(pem)
+            # From 3.13 on, Python verifies strictly, and needs these and the key usage.
+            own_id = x509.SubjectKeyIdentifier.from_public_key(public)
+            issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(own_key.public_key())
+            for one in (own_id, issuer_id, *extensions):
+                builder = builder.add_extension(one, isinstance(one, x509.BasicConstraints))
+            return builder.sign(own_key, hashes.SHA256()).public_bytes(pem)
 
         self.file, chain = directory / "ca.pem", directory / "server.pem"
-        self.file.write_bytes(issue(issuer, own_key, x509.BasicConstraints(True, None)))
+        signs = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
+        self.file.write_bytes(issue(issuer, own_key, x509.BasicConstraints(True, None), signs))
         names = x509.SubjectAlternativeName(map(x509.DNSName, ("service.test", "proxy.test")))
+        subject = x509.Name.from_rfc4514_string("CN=service.test")
         chain.write_bytes(
-            issue(x509.Name.from_rfc4514_string("CN=server"), key, names)
+            issue(subject, key, *([names] if has_alternative_names else []))
             + key.private_bytes(
                 pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
             )

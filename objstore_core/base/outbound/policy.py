@@ -18,6 +18,8 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from urllib.parse import quote, unquote, urlsplit
 
+from urllib3.util import create_urllib3_context
+
 from objstore_core.base.config import config, environment
 
 MAX_CONNECT_S = 5
@@ -64,7 +66,7 @@ def connect_timeout_s(deadline_s: float) -> float:
 
 def tls_context(*, trusts_system: bool = True) -> ssl.SSLContext:
     """A new client context with `add_authorities`. It takes tens of milliseconds to load."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = create_urllib3_context()
     add_authorities(context, trusts_system=trusts_system)
     return context
 

@@ -209,6 +209,16 @@ def test_a_certificate_for_another_name_is_refused(client, service):
     failure_of(client, service)
 
 
+@pytest.mark.parametrize("client", [webhook, purge, remote_probe, vault_transit, oidc_discovery])
+def test_a_certificate_with_only_a_common_name_is_refused_as_urllib3_does(client, tmp_path):
+    authority = Authority(tmp_path, has_alternative_names=False)
+
+    with running_service(authority.server) as service:
+        service.directory = tmp_path
+        with override(outbound={"ca_file": authority.file}):
+            failure_of(client, service)
+
+
 @each_client
 @each_scheme
 def test_a_proxy_with_an_unknown_authority_gets_no_request(client, service, monkeypatch, tmp_path):
