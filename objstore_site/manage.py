@@ -2,6 +2,7 @@
 themselves.
 """
 
+import atexit
 import gc
 import sys
 
@@ -12,6 +13,7 @@ from django.db.utils import OperationalError
 
 from objstore_core.base.config import config, default_environment
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import bridge
 from objstore_core.base.request_context import acting_as
 from objstore_core.base.settings.flags import consume_flags
 from objstore_core.django_helpers.commands import command_context
@@ -54,6 +56,7 @@ class _Utility(ManagementUtility):
 def main() -> None:
     """Run one command; a store that cannot be reached is one sentence, not a traceback."""
     default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")
+    atexit.register(bridge.freeze)
     try:
         sys.argv[1:] = consume_flags(sys.argv[1:])
         membership.apply()

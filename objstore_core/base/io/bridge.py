@@ -19,6 +19,8 @@ from objstore_core.base.errors import DeadlineExceeded
 
 Result = TypeVar("Result")
 
+_FREEZE_TIMEOUT_S = 2
+
 _lock = threading.Lock()
 _loop: asyncio.AbstractEventLoop | None = None
 _pid = 0
@@ -60,6 +62,23 @@ def stop() -> None:
         running, _loop = _loop, None
         if running is not None and _pid == os.getpid():
             running.call_soon_threadsafe(running.stop)
+
+
+def freeze() -> None:
+    """Block the loop thread for good, as the last thing before Python exits.
+
+    uvloop crashes the process if a timer or a socket wakes it once the interpreter is gone. `stop`
+    would avoid that too, but makes asyncio report every unfinished task.
+    """
+    running, frozen = _loop, threading.Event()
+
+    def block() -> None:
+        frozen.set()
+        threading.Event().wait()
+
+    if running is not None and _pid == os.getpid() and running.is_running():
+        running.call_soon_threadsafe(block)
+        frozen.wait(_FREEZE_TIMEOUT_S)
 
 
 def _run_forever(running: asyncio.AbstractEventLoop) -> None:
