@@ -1,6 +1,6 @@
 """The release that this code belongs to."""
 
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 
 ACCESS_LEVELS = "access_levels"
 GROUP_RESERVATIONS = "group_reservations"
