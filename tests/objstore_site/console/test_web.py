@@ -73,13 +73,16 @@ def console(process_environment: dict[str, str]) -> Iterator[Console]:
         yield one
 
 
-def test_a_console_that_is_still_loading_stops_when_told_to(console: Console) -> None:
-    status = Path(f"/proc/{console.process.pid}/status")
-    wait_until(lambda: catches_sigterm(status.read_text()), what="its first words", timeout_s=60)
+def test_a_console_that_is_still_loading_stops_when_told_to(process_environment) -> None:
+    # coverage.py's own SIGTERM handler would be mistaken for the console's.
+    process_environment.pop("COVERAGE_PROCESS_CONFIG", None)
+    with running(process_environment) as console:
+        status = Path(f"/proc/{console.process.pid}/status")
+        wait_until(lambda: catches_sigterm(status.read_text()), what="its handler", timeout_s=60)
 
-    console.process.terminate()
+        console.process.terminate()
 
-    assert console.process.wait(15) == 0
+        assert console.process.wait(15) == 0
 
 
 def test_slow_clients_keep_nobody_from_being_answered(console: Console) -> None:
