@@ -14,6 +14,7 @@ from pathlib import Path
 
 from tests.support.bit_rot import OF_CODED, OF_COPIES, Rot
 from tests.support.local_store import SMALL, LocalStore, wait_for
+from tests.support.resting import NO_COMPACTION
 from tests.support.rot_judgement import judge
 
 # Runs, and rounds of each: a round hurts some ninety shards.
@@ -31,7 +32,7 @@ def runs() -> Iterator[tuple[str, Callable[[Path], str]]]:
 
 def scrub(home: Path) -> str:
     """1,002 flipped bits that no client reads, healed by one scheduled scrub."""
-    store = LocalStore(home, SMALL | {"OBJSTORE_CODING_INLINE_FROM": "0"})
+    store = LocalStore(home, SMALL | NO_COMPACTION | {"OBJSTORE_CODING_INLINE_FROM": "0"})
     store.start()
     try:
         made = Rot(store, seed=1)
@@ -60,7 +61,7 @@ def scrub(home: Path) -> str:
 
 def rot(home: Path, *, seed: int) -> str:
     """Round after round of fresh objects, coded ones and copies, hurt as much as they can bear."""
-    store = LocalStore(home, SMALL)
+    store = LocalStore(home, SMALL | NO_COMPACTION)
     done: Counter[str] = Counter()
     store.start()
     try:

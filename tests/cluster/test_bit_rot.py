@@ -17,6 +17,7 @@ from benchmarks.client import Answer, Connection, Fault, Signer
 from tests.support.at_rest import Segment
 from tests.support.bit_rot import OF_CODED, OF_COPIES, Rot
 from tests.support.local_store import SMALL, LocalStore, running_store, wait_for
+from tests.support.resting import NO_COMPACTION
 from tests.support.rot_judgement import judge
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
@@ -26,7 +27,7 @@ LOST = (0, 2, 5, 7)
 
 @pytest.fixture(scope="module")
 def store() -> Iterator[LocalStore]:
-    with running_store(SMALL) as made:
+    with running_store(SMALL | NO_COMPACTION) as made:
         yield made
 
 

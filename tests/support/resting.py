@@ -24,6 +24,8 @@ from tests.support.at_rest import EXTENTS, Segment, segments_of
 from tests.support.local_store import LocalStore, wait_for
 
 WITHIN_S = 180.0
+# Compaction would move objects out of the files that a test is watching.
+NO_COMPACTION = {"OBJSTORE_JOBS_COMPACT_AFTER_S": "3600"}
 
 
 class Resting:
