@@ -16,13 +16,14 @@ from objstore_core.base.io import bridge
 from objstore_core.base.names import new_id
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.striping import BLOCK
-from storage_nodes.formats.pack_format import aligned, record_length
+from storage_nodes.formats.pack_format import RECORD_HEADER, aligned, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import encoder, layouts
 from storage_nodes.maintenance.gather import Moved
 from storage_nodes.policy import policy
 from storage_nodes.stores.memory import MemoryShardStore
-from tests.support.coded import content, payload_of
+from tests.support.coded import coded, content, payload_of
 from tests.support.drives import CLUSTER, MemoryStorage, SealedPack, ask, forget, located
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform, rounds_of
@@ -129,6 +130,42 @@ def test_a_segment_that_cannot_be_read_stays_and_its_repair_is_owed(drives):
     assert {version: payload_of(drives, version) for version in left} == left
     assert ask("SELECT key FROM job WHERE family = 'repair'") == [(str(packs[0].id),)]
     assert layouts.known_damage(row) == dict.fromkeys(range(4), "corrupt")
+
+
+@pytest.mark.parametrize("place", [0, RECORD_HEADER], ids=["header", "payload"])
+def test_a_segment_with_a_corrupt_record_is_kept_whole_while_others_move(drives, place, caplog):
+    """Its shards pass their checksums, so only the record's own verification finds the damage."""
+    corrupt, sound = coded_packs(drives, 2)
+    intact, damaged = kept = leave(corrupt, 2)
+    moved = leave(sound, 2)
+    _corrupt_content(drives, corrupt.id, located(damaged)[1] + place)
+    extents, shards = list(map(located, kept)), _shards_of(drives, corrupt.id)
+
+    perform(compact.compact)
+    rounds_of(collect.collect, 3)
+
+    assert state(corrupt.id) == "stored"
+    assert list(map(located, kept)) == extents
+    assert _shards_of(drives, corrupt.id) == shards
+    assert payload_of(drives, intact) == kept[intact]
+    assert _shards_of(drives, sound.id) == {}
+    assert {version: payload_of(drives, version) for version in moved} == moved
+    assert _skipped(caplog) == [str(corrupt.id)]
+
+
+def test_nothing_is_written_or_removed_when_every_segment_is_corrupt(drives, caplog):
+    packs = coded_packs(drives, 2)
+    for pack in packs:
+        [version] = leave(pack, 1)
+        _corrupt_content(drives, pack.id, located(version)[1] + RECORD_HEADER)
+    files = drives.files()
+
+    perform(compact.compact)
+    rounds_of(collect.collect, 3)
+
+    assert {state(pack.id) for pack in packs} == {"stored"}
+    assert drives.files() == files
+    assert sorted(_skipped(caplog)) == sorted(str(pack.id) for pack in packs)
 
 
 def test_a_segment_of_which_every_block_can_be_had_is_moved(drives):
@@ -320,3 +357,26 @@ def _name_bytes(version: UUID, segment: UUID, offset: int, length: int) -> None:
         offset,
         length,
     )
+
+
+def _corrupt_content(drives: MemoryStorage, segment: UUID, offset: int) -> None:
+    """Flip one bit of a segment's content, and write its shards again with valid checksums."""
+    space = bytearray(content(drives, segment))
+    space[offset] ^= 1
+    for drive, name in _shards_of(drives, segment):
+        del drives.everything[drive].shards[name]
+    bridge.run(encoder.write(coded(layouts.segment(segment)), bytes(space), drives.stores))
+
+
+def _shards_of(drives: MemoryStorage, segment: UUID) -> dict[tuple[int, ShardName], bytes]:
+    return {
+        (drive, name): bytes(file)
+        for drive, store in drives.everything.items()
+        for name, file in store.shards.items()
+        if name.segment == segment
+    }
+
+
+def _skipped(caplog: pytest.LogCaptureFixture) -> list[str]:
+    """The segments that compaction reported as corrupt."""
+    return [one.segment for one in caplog.records if one.msg == "Segment skipped by compaction"]
