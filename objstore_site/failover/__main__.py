@@ -16,6 +16,7 @@ from objstore_core.base.errors import StoreError
 from objstore_core.base.observability import logs
 from objstore_site.failover import certificates, members
 from objstore_site.failover.agent import Agent
+from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.etcd import EtcdError
 from objstore_site.failover.reports import Report, view_file
 from objstore_site.failover.roster import Roster
@@ -84,6 +85,7 @@ async def _serve(site: Site) -> None:
     listener = _listening_socket(site)
     async with _client_session(site) as session:
         agent = Agent(site, replace(site.profile, agent_port=listener.getsockname()[1]), session)
+        await agent.positions.update(DatabaseState(), agent.roster.epoch)
         endpoints = Endpoints(agent)
         if agent.roster.is_ha:
             await endpoints.check()

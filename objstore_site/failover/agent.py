@@ -25,6 +25,7 @@ from objstore_site.failover.coordinator import Coordinator, Situation
 from objstore_site.failover.database import DatabaseState, LocalDatabase
 from objstore_site.failover.etcd import Entry, Etcd, EtcdError
 from objstore_site.failover.peers import Peers
+from objstore_site.failover.positions import PositionTracker
 from objstore_site.failover.relay import RedisRelay
 from objstore_site.failover.reports import Report, View, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
@@ -51,6 +52,7 @@ class Agent:
         self._coordinator = Coordinator(self._etcd, patroni.configure)
         self._fence, self._recloner = guards.Fence(site, patroni), guards.Recloner(patroni)
         self._state = DatabaseState()
+        self.positions = PositionTracker(site)
         # What etcd held at the last look; None without a quorum.
         self._keys: dict[str, Entry] | None = None
         self._dead_leader = 0
@@ -87,6 +89,8 @@ class Agent:
             dead_leader=self._dead_leader,
             primary_seen_at=self.site.recorded_time("primary-seen"),
             current_at=self.site.recorded_time("current"),
+            wal_timeline=self.positions.position[0],
+            wal_lsn=self.positions.position[1],
         )
 
     def adopt(self, roster: Roster) -> None:
@@ -139,6 +143,7 @@ class Agent:
     async def _look(self) -> Report | None:
         is_member = self.host.is_member and not self.roster.recovering
         self._state = await self._database.state() if is_member else DatabaseState()
+        await self.positions.update(self._state, self.roster.epoch)
         async with self._changing:
             await self._read_etcd()
         await self._suspect_leader()

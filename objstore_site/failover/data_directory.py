@@ -17,7 +17,7 @@ from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
-from objstore_site.local import privileges
+from objstore_site.local import privileges, wal
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
 
@@ -65,6 +65,20 @@ def has_copy(site: Site, of_epoch: int) -> bool:
             return former is not None and former_epoch == of_epoch
     # `carry_over` comes just before the next epoch is announced.
     return epoch(site) in (of_epoch, of_epoch + 1) and has_database(site)
+
+
+def position(site: Site) -> tuple[int, int]:
+    """The timeline and LSN of this host's copy of the present epoch's database; (0, 0) if unknown.
+
+    It includes WAL that was received but not yet replayed, and needs no running server.
+    """
+    roster = site.stored_roster()
+    if not roster.is_ha:
+        return wal.position(site.home.database)
+    if not has_copy(site, roster.epoch):
+        return wal.UNKNOWN
+    former, _ = _replacement(site) or (None, None)
+    return wal.position(former if former and former.exists() else site.home.database)
 
 
 def replace_database(site: Site, fill: Callable[[], None]) -> Path | None:

@@ -17,8 +17,10 @@ _WAL_SEGMENT_BYTES = 16 << 20
 _ROLE = """
     SELECT pg_is_in_recovery(),
            EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
-           coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0)
+           coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0),
+           coalesce((SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'), 0)
 """
+_WRITTEN = "SELECT pg_walfile_name(lsn), lsn - '0/0' FROM pg_current_wal_flush_lsn() AS lsn"
 _STANDBYS = """
     SELECT application_name, state = 'streaming', sync_state IN ('sync', 'quorum'),
            coalesce(greatest(pg_current_wal_lsn() - replay_lsn, 0), 0),
@@ -34,7 +36,9 @@ class DatabaseState:
 
     is_primary: bool = False
     is_streaming: bool = False
+    # The end of the WAL that it has. The timeline is 0 on a standby that is not streaming.
     received_lsn: int = 0
+    timeline: int = 0
     oldest_wal_lsn: int = 0
     standbys: tuple[Standby, ...] = ()
 
@@ -55,9 +59,11 @@ class LocalDatabase:
             return DatabaseState()
 
     async def _read(self) -> DatabaseState:
-        [(is_standby, is_streaming, received)] = await self._rows(_ROLE)
+        [(is_standby, is_streaming, received, timeline)] = await self._rows(_ROLE)
         if is_standby:
-            return DatabaseState(is_streaming=is_streaming, received_lsn=int(received))
+            return DatabaseState(
+                is_streaming=is_streaming, received_lsn=int(received), timeline=timeline
+            )
         standbys = tuple(
             Standby(
                 name=name,
@@ -70,7 +76,14 @@ class LocalDatabase:
         )
         [(oldest,)] = await self._rows(_OLDEST_WAL)
         oldest_lsn = (int(oldest[:8], 16) << 32) + int(oldest[8:], 16) * _WAL_SEGMENT_BYTES
-        return DatabaseState(is_primary=True, standbys=standbys, oldest_wal_lsn=oldest_lsn)
+        [(segment, written)] = await self._rows(_WRITTEN)
+        return DatabaseState(
+            is_primary=True,
+            received_lsn=int(written),
+            timeline=int(segment[:8], 16),
+            standbys=standbys,
+            oldest_wal_lsn=oldest_lsn,
+        )
 
     async def _rows(self, statement: str) -> list[tuple[Any, ...]]:
         if self._connection is None:

@@ -46,6 +46,10 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # When this host last knew of a primary, and when its own database was last up to date.
     primary_seen_at: float = 0.0
     current_at: float = 0.0
+    # How far this host's copy of this epoch's database has got, even while PostgreSQL is stopped.
+    # Both are 0 if it has none, or runs a release that does not say.
+    wal_timeline: int = 0
+    wal_lsn: int = 0
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,0 +1,38 @@
+"""The position of this host's copy of the database, as its agent reports it."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+from objstore_site.failover import data_directory
+from objstore_site.failover.database import DatabaseState
+from objstore_site.failover.site import Site
+from objstore_site.local import wal
+
+
+class PositionTracker:
+    """Takes the position from the server if that knows it, and otherwise from the files."""
+
+    def __init__(self, site: Site) -> None:
+        self.position = wal.UNKNOWN
+        self._site = site
+        self._read_at: object = None
+
+    async def update(self, state: DatabaseState, epoch: int) -> None:
+        """The files are read again only after they have changed."""
+        if state.timeline:
+            self.position, self._read_at = (state.timeline, state.received_lsn), None
+        elif (stamp := (epoch, self._last_change())) != self._read_at:
+            self.position = await asyncio.to_thread(data_directory.position, self._site)
+            self._read_at = stamp
+
+    def _last_change(self) -> list[int]:
+        data, times = self._site.home.database, []
+        files = [self._site.directory / "epoch", data / "global" / "pg_control"]
+        with suppress(OSError):
+            files += (data / "pg_wal").iterdir()
+        for file in files:
+            with suppress(OSError):
+                times.append(file.stat().st_mtime_ns)
+        return times

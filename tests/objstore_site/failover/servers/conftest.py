@@ -1,0 +1,46 @@
+"""A member's home with a real PostgreSQL, but without Patroni or etcd."""
+
+import shutil
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from objstore_core.base.config import Config
+from objstore_site.failover import data_directory
+from objstore_site.failover.site import Site
+from objstore_site.hosts import joining
+from objstore_site.local.postgres import EmbeddedPostgres
+from tests.support.hosts import loopback_network
+
+
+@pytest.fixture
+def root():
+    """Not below pytest's temporary directory, which PostgreSQL's account may be unable to enter."""
+    path = Path(tempfile.mkdtemp(prefix="objstore-test-"))
+    path.chmod(0o755)
+    yield path
+    shutil.rmtree(path, ignore_errors=True)
+
+
+@pytest.fixture
+def site(root):
+    config = Config.from_env({"OBJSTORE_HOME": str(root / "home")})
+    joining.init(config, f"{loopback_network()}.1", "a")
+    made = Site.of(config)
+    data_directory.assign(made, 0)
+    return made
+
+
+@pytest.fixture
+def server(site):
+    made = EmbeddedPostgres(
+        site.home.database,
+        site.postgres_sockets,
+        log=site.home.logs / "postgresql.log",
+        settings={"shared_buffers": "16MB", "autovacuum": "off"},
+        shared=site.membership,
+    )
+    made.start()
+    yield made
+    made.stop()
