@@ -265,6 +265,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "No recent database backup has passed its restore test."}
 
+      - alert: ObjstoreBackupMissing
+        expr: max(objstore_backup_missing) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "The database has no backup that has passed a restore test."}
+
       - alert: ObjstoreBackupWalLag
         expr: max(objstore_backup_wal_lag_seconds) > 900
         for: 5m

@@ -2,7 +2,8 @@
 
 The slot only keeps WAL on the server. It is advanced after the upload, and not by `pg_receivewal`,
 which would release WAL as soon as it is in scratch space. An unbroken run of archived WAL is a
-chain. Whenever WAL may have been missed, the chain ends, and the next base backup begins another.
+chain. Whenever WAL may have been missed, or the database has gone back, the chain ends, and the
+next base backup begins another.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Iterator
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupError, BackupToolFailed, StoreError
-from objstore_features.backup import envelope, names, scratch, timelines
+from objstore_features.backup import continuity, envelope, names, scratch, timelines
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.destinations.opening import open_destination
 from objstore_features.backup.models import Backup, BackupState
@@ -32,9 +33,9 @@ RECEIVE_TIMEOUT_S = 300.0
 LOW_SPACE_BYTES = 1 << 30
 
 
-def archive_new_wal(check: Check) -> None:
+def archive_new_wal(check: Check, *, wait_s: float = 0) -> None:
     """One round. A failure is recorded in `BackupState.wal_error`, and raised."""
-    with primaries.connect() as primary, primary.lock(LOCK, check) as is_held:
+    with primaries.connect() as primary, primary.lock(LOCK, check, wait_s) as is_held:
         state = BackupState.load()
         if not is_held:
             return
@@ -74,7 +75,14 @@ def begin_chain(primary: Primary) -> str:
     primary.create_slot()
     lsn, now = primary.flushed_lsn(), primary.now()
     chain, start = names.new_id(now), lsn - lsn % primary.segment_bytes
-    BackupState.change(chain=chain, timeline=0, archived_lsn=start, archived=now, wal_error="")
+    BackupState.change(
+        chain=chain,
+        timeline=0,
+        archived_lsn=start,
+        archived=now,
+        wal_error="",
+        server=continuity.server(),
+    )
     return chain
 
 
@@ -84,6 +92,12 @@ def end_chain(primary: Primary, reason: str) -> None:
         log.warning("WAL archiving stopped until the next base backup", extra={"why": reason})
     BackupState.change(chain="", wal_error=reason)
     primary.drop_slot()
+
+
+def abandon_chain(primary: Primary, reason: str) -> None:
+    """End a chain that cannot restore this database, and make a base backup due at once."""
+    end_chain(primary, reason)
+    BackupState.change(attempted=None, maintained=None)
 
 
 def catch_up(primary: Primary, destination: Destination, check: Check) -> None:
@@ -98,12 +112,16 @@ def catch_up(primary: Primary, destination: Destination, check: Check) -> None:
         end_chain(primary, "The replication slot was lost, so the archived WAL has a gap.")
         return
     spans = primary.history()
+    if not continuity.holds(state, spans, destination):
+        abandon_chain(primary, "The database has gone back, so the archived WAL is not its own.")
+        return
     if spans[-1].timeline != state.timeline:
         name = names.history(state.chain, spans[-1].timeline)
         destination.write(name, timelines.format_history(spans))
         BackupState.change(timeline=spans[-1].timeline)
     at = primary.commit_marker()
     position, target, size = state.archived_lsn, primary.flushed_lsn(), primary.segment_bytes
+    BackupState.change(target_lsn=target)
     while position < target:
         span = timelines.span_at(spans, position)
         end = min(target, span.end, position - position % size + SEGMENTS_PER_BATCH * size)
@@ -112,8 +130,8 @@ def catch_up(primary: Primary, destination: Destination, check: Check) -> None:
                 stop = start + len(content)
                 piece = WalRange(state.chain, span.timeline, start, stop, at, stop == target)
                 destination.write(piece.name, content)
-        except BackupToolFailed as error:
-            if "has already been removed" not in error.message:
+        except BackupToolFailed:
+            if not primary.has_removed(span.timeline, position):
                 raise
             end_chain(primary, "The server no longer has WAL that was not archived.")
             return

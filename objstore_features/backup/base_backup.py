@@ -13,7 +13,7 @@ from django.db.models.functions import Now
 
 from objstore_core.base.errors import BackupError, BackupUnavailable, StoreError
 from objstore_core.jobs.step import NotYet
-from objstore_features.backup import archiver, envelope, maintenance, names, restore_test
+from objstore_features.backup import archiver, chain_test, envelope, maintenance, names, restore_test
 from objstore_features.backup.catalog import Entry, Manifest
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.destinations.opening import open_destination
@@ -94,6 +94,7 @@ def _create(primary: Primary, check: Check, *, is_scheduled: bool) -> Entry:
             raise
         try:
             restore_test.run(destination, manifest.id, check, replay_all=False)
+            chain_test.record_pass(BackupState(chain=chain, timeline=timeline).branch)
         finally:
             catalog = maintenance.run(primary, destination, check)
     return catalog.get(manifest.id)

@@ -57,6 +57,12 @@ class BackupState(models.Model):
     maintained = models.DateTimeField(null=True, help_text="When retention was last applied")
     maintenance_error = models.TextField(db_default="")
     degraded_files = models.IntegerField(db_default=0, help_text="Files that lack a copy")
+    target_lsn = models.BigIntegerField(db_default=0, help_text="Nothing later is archived")
+    server = models.TextField(db_default="", help_text="The server known to continue the chain")
+    tested = models.DateTimeField(null=True, help_text="When the chain last passed a restore test")
+    tested_branch = models.TextField(db_default="", help_text="The chain and timeline of that test")
+    test_attempted = models.DateTimeField(null=True, help_text="When an unfinished test began")
+    test_error = models.TextField(db_default="")
 
     class Meta:
         db_table = "backup_state"
@@ -65,6 +71,11 @@ class BackupState(models.Model):
 
     def __str__(self) -> str:
         return "Backup state"
+
+    @property
+    def branch(self) -> str:
+        """The chain and the timeline that are being archived."""
+        return f"{self.chain}/{self.timeline}"
 
     @classmethod
     def load(cls) -> BackupState:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from objstore_core.base import clock
+from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupDamaged
 from objstore_features.backup import catalog, names
 from objstore_features.backup.destinations.base import Check, Destination
@@ -19,11 +22,19 @@ _QUERIES = (
 )
 
 
-def run(destination: Destination, backup_id: str, check: Check, *, replay_all: bool) -> int:
+def run(
+    destination: Destination,
+    backup_id: str,
+    check: Check,
+    *,
+    replay_all: bool,
+    marker: datetime | None = None,
+) -> int:
     """Returns the number of versions in the restored database, or raises `BackupDamaged`.
 
     `replay_all` also tests the WAL after the backup's end. The result is stored with the backup,
-    unless the test could not be run, as for lack of space.
+    unless the test could not be run, as for lack of space. `marker` is the time of a round of the
+    archiver, whose commit the restored database must have.
     """
     entry = catalog.read(destination).get(backup_id)
     if entry.state == catalog.INCOMPLETE:
@@ -31,6 +42,8 @@ def run(destination: Destination, backup_id: str, check: Check, *, replay_all: b
     to = None if replay_all else entry.manifest.finished
     try:
         with recovery.recovered(destination, entry, check, to=to) as connection:
+            if marker is not None:
+                _require_marker(connection, marker)
             for query in _QUERIES:
                 connection.execute(query)
             versions = int(connection.execute("SELECT count(*) FROM version").fetchall()[0][0])
@@ -46,6 +59,11 @@ def run(destination: Destination, backup_id: str, check: Check, *, replay_all: b
         raise
     _record(destination, entry.id, "")
     return versions
+
+
+def _require_marker(connection: Connection, marker: datetime) -> None:
+    if not connection.execute("SELECT FROM backup_state WHERE polled >= %s", (marker,)).rowcount:
+        raise BackupDamaged(f"It does not restore the commit of {catalog.time_text(marker)}.")
 
 
 def _record(destination: Destination, backup_id: str, error: str) -> None:

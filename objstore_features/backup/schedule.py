@@ -1,4 +1,4 @@
-"""What the periodic `backup` job does: a base backup when one is due, and upkeep otherwise."""
+"""What the periodic `backup` job does: upkeep, and a base backup or a test when one is due."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from objstore_core.base import backoff
 from objstore_core.base.errors import BackupUnavailable, StoreError
 from objstore_core.django_helpers import statements
-from objstore_features.backup import base_backup, maintenance
+from objstore_features.backup import base_backup, chain_test, maintenance
 from objstore_features.backup.destinations.base import Check
 from objstore_features.backup.destinations.opening import open_destination, uses_drives
 from objstore_features.backup.models import Backup, BackupState
@@ -45,6 +45,8 @@ def tick(check: Check) -> None:
             base_backup.create(check, is_scheduled=True)
         except BackupUnavailable as error:
             log.info("The database cannot be backed up", extra={"why": error.message})
+    elif chain_test.is_due(BackupState.load(), now):
+        chain_test.run(check)
 
 
 def is_due(state: BackupState, now: datetime) -> bool:

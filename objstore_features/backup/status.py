@@ -7,6 +7,7 @@ from datetime import datetime
 
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
+from objstore_features.backup import continuity
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.settings import effective
 
@@ -29,6 +30,8 @@ class Status:
     wal_unavailable: str = ""
     degraded_files: int = 0
     errors: tuple[str, ...] = ()
+    # When a restore of the WAL that is being archived last passed.
+    chain_tested: datetime | None = None
 
 
 def current() -> Status:
@@ -52,11 +55,11 @@ def current() -> Status:
     wal_lag_s = None
     if newest and not row.wal_unavailable:
         wal_lag_s = max(0.0, (now - (newest.restorable_until or newest.finished)).total_seconds())
-        if state == OK and not row.chain:
-            message = "The base backup is up to date, but no WAL is archived until the next one."
+        if state == OK and (doubt := _doubt(row, newest)):
+            state, message = OVERDUE if wal_lag_s > GRACE_S else PENDING, doubt
         elif state == OK and wal_lag_s > MAX_WAL_LAG_S:
             message = "The base backup is up to date, but the archived WAL is not."
-    errors = (row.unavailable, row.error, row.wal_error, row.maintenance_error)
+    errors = (row.unavailable, row.error, row.wal_error, row.test_error, row.maintenance_error)
     return Status(
         state=state,
         message=message,
@@ -66,7 +69,21 @@ def current() -> Status:
         wal_unavailable=row.wal_unavailable,
         degraded_files=row.degraded_files,
         errors=tuple(dict.fromkeys(filter(None, errors))),
+        chain_tested=row.tested if row.chain and row.tested_branch == row.branch else None,
     )
+
+
+def _doubt(row: BackupState, newest: Backup) -> str:
+    """Why the newest verified backup is not known to restore the running database, if it is not."""
+    if not row.chain:
+        return "The base backup is recent, but no WAL is archived until the next one."
+    if newest.chain != row.chain:
+        return "The archived WAL does not continue a verified backup. A new base backup is due."
+    if row.server not in ("", continuity.PARTLY_CHECKED, continuity.server()):
+        return "PostgreSQL has restarted or failed over, and the archived WAL is not checked yet."
+    if row.tested_branch != row.branch:
+        return "The WAL that is being archived has not passed a restore test yet."
+    return ""
 
 
 def measure() -> None:
@@ -74,6 +91,7 @@ def measure() -> None:
     BackupState.load()  # starts the clock even if no worker ever runs a backup job
     found = current()
     metrics.backup_overdue.set(int(found.state == OVERDUE))
+    metrics.backup_missing.set(int(found.state != OFF and found.last_verified is None))
     metrics.backup_age.values = {} if found.age_s is None else {(): found.age_s}
     metrics.backup_wal_lag.values = {} if found.wal_lag_s is None else {(): found.wal_lag_s}
     metrics.backup_degraded.set(found.degraded_files)

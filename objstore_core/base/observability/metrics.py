@@ -208,6 +208,7 @@ database_primary = Metric("objstore_database_primary", STATE, "1 for the member 
 standby_lag = Metric("objstore_standby_lag_seconds", STATE, "How long a standby takes to replay a commit.", "member")
 standby_lag_bytes = Metric("objstore_standby_lag_bytes", STATE, "WAL that a standby has yet to replay.", "member")
 backup_overdue = Metric("objstore_backup_overdue", STATE, "1 if no recent database backup has passed its restore test; 0 while backups are off or were never possible.")
+backup_missing = Metric("objstore_backup_missing", STATE, "1 if the database has no backup that passed a restore test, even if none is possible; 0 while backups are off.")
 backup_age = Metric("objstore_backup_age_seconds", STATE, "Age of the newest database backup that passed its restore test.")
 backup_wal_lag = Metric("objstore_backup_wal_lag_seconds", STATE, "Age of the latest time that the database can be restored to, if WAL is archived.")
 backup_degraded = Metric("objstore_backup_degraded_files", STATE, "Backup files on the drives that lack a second copy in another failure domain.")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
@@ -23,6 +24,7 @@ SLOT = "objstore_backup"
 _NAME = "objstore backup"
 # The session holds a lock while it idles through a whole base backup.
 _SESSION = {"idle_session_timeout": 0}
+_PROBE_TIMEOUT_S = 60.0
 _OTHER_DATABASES = """
 SELECT string_agg(datname, ', ' ORDER BY datname) FROM pg_database
  WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())
@@ -83,6 +85,18 @@ class Primary:
             reason = " ".join(str(error).split())
             raise BackupUnavailable(f"The server refuses replication: {reason}") from None
         return timelines.parse_history(timeline, content)
+
+    def has_removed(self, timeline: int, lsn: int) -> bool:
+        """Whether the server no longer has the WAL file with this position.
+
+        The tools show only the server's message, which is in its language, so this asks again to
+        get the SQLSTATE.
+        """
+        start = f"START_REPLICATION PHYSICAL {timelines.format_lsn(lsn)} TIMELINE {timeline}"
+        replication = make_conninfo(**self._parameters, replication="true")
+        with psycopg.connect(replication, autocommit=True) as connection:
+            state = _streaming_error(connection, start)
+        return state == psycopg.errors.UndefinedFile.sqlstate
 
     def tool_arguments(self) -> tuple[list[str], dict[str, str]]:
         """The arguments and environment variables that connect a tool. Only those have secrets."""
@@ -176,3 +190,21 @@ def _second_column(connection: psycopg.Connection[Any], command: str) -> bytes:
     if result.status != psycopg.pq.ExecStatus.TUPLES_OK:
         raise BackupError(f"{command} failed: {result.error_message.decode(errors='replace')}")
     return bytes(result.get_value(0, 1) or b"")
+
+
+def _streaming_error(connection: psycopg.Connection[Any], command: str) -> str | None:
+    """The SQLSTATE with which streaming fails before it has sent any WAL."""
+    server, poller = connection.pgconn, select.poll()
+    poller.register(server.socket, select.POLLIN)
+    result: psycopg.pq.abc.PGresult | None = server.exec_(command.encode())
+    until = clock.monotonic() + _PROBE_TIMEOUT_S
+    while result is not None and result.status == psycopg.pq.ExecStatus.COPY_BOTH:
+        length, message = server.get_copy_data(1)
+        if length < 0:
+            result = server.get_result()
+        elif message[:1] == b"w" or clock.monotonic() > until:
+            return None
+        elif length == 0 and poller.poll(1000):
+            server.consume_input()
+    state = result.error_field(psycopg.pq.DiagnosticField.SQLSTATE) if result else None
+    return state.decode() if state else None

@@ -1,6 +1,7 @@
 """Backups of a real PostgreSQL into a directory: gaps, failovers, limits and the schedule."""
 
 import shutil
+import subprocess
 import tempfile
 from contextlib import contextmanager
 from dataclasses import replace
@@ -20,6 +21,8 @@ from objstore_features.backup import (
     archiver,
     base_backup,
     catalog,
+    chain_test,
+    continuity,
     control,
     restore_test,
     schedule,
@@ -146,6 +149,9 @@ def test_a_restore_follows_a_failover_and_starts_without_patronis_settings(serve
     archiver.archive_new_wal(go_on)
 
     assert [span.timeline for span in entries()[0].spans] == [1, 2]
+    assert status.current().state == "pending"
+    schedule.tick(go_on)
+    assert (status.current().message, len(entries())) == ("Backups are up to date.", 1)
     assert Backup.objects.get().restorable_until == entries()[0].until
     assert notes_at(target, place / "restored") == ["before", "not yet archived", "after"]
     restored = EmbeddedPostgres(place / "restored", place / "sock-2", log=place / "log")
@@ -156,6 +162,80 @@ def test_a_restore_follows_a_failover_and_starts_without_patronis_settings(serve
     finally:
         restored.stop()
     assert not list(place.glob("backup-scratch-*"))
+
+
+def go_back(server, place, *, as_standby=False):
+    """Archive a commit, then start an earlier copy of the database. Returns the time."""
+    base_backup.create(go_on)
+    note("shared")
+    connection.close()
+    server.stop()
+    subprocess.run(["cp", "-a", server.data, place / "copy"], check=True)
+    server.start()
+    abandoned = note("abandoned")
+    archiver.archive_new_wal(go_on)
+    assert status.current().state == "ok"
+    connection.close()
+    server.stop()
+    shutil.rmtree(server.data)
+    (place / "copy").rename(server.data)
+    if as_standby:
+        (server.data / "standby.signal").touch()
+    server.start()
+    if as_standby:
+        assert statements.one("SELECT pg_promote()")
+    # Positions alone no longer tell the two histories apart.
+    statements.changed("CREATE TABLE filler AS SELECT generate_series(1, 50000)")
+    note("recovered")
+    return abandoned
+
+
+@pytest.mark.parametrize("as_standby", [False, True])
+def test_a_database_that_went_back_begins_a_new_chain(server, place, as_standby):
+    abandoned = go_back(server, place, as_standby=as_standby)
+    assert status.current().state == "pending"
+
+    archiver.archive_new_wal(go_on)
+    assert "has gone back" in next(findings.check(config())).problem
+    schedule.tick(go_on)
+    latest = note("latest")
+    archiver.archive_new_wal(go_on)
+
+    assert (status.current().state, status.current().errors) == ("ok", ())
+    assert notes_at(latest) == ["shared", "recovered", "latest"]
+    assert notes_at(abandoned) == ["shared", "abandoned"]
+
+
+def test_a_chain_that_an_earlier_release_mixed_fails_its_test_and_is_replaced(server, place):
+    go_back(server, place)
+    BackupState.change(server=continuity.server(), tested=None, tested_branch="")
+    archiver.archive_new_wal(go_on)
+    assert status.current().state == "pending"
+
+    with pytest.raises(BackupDamaged):
+        chain_test.run(go_on)
+    assert "did not pass its test" in " ".join(status.current().errors)
+    schedule.tick(go_on)
+
+    assert (status.current().state, status.current().errors) == ("ok", ())
+    assert notes_at(None) == ["shared", "recovered"]
+
+
+def test_removed_wal_ends_the_chain_although_a_slot_exists(server):
+    base_backup.create(go_on)
+    state = BackupState.load()
+    with archiver.primaries.connect() as primary:
+        assert not primary.has_removed(state.timeline, state.archived_lsn)
+        primary.drop_slot()
+        for _ in range(2):
+            note("not archived")
+            statements.one("SELECT pg_switch_wal()")
+            statements.changed("CHECKPOINT")
+        primary.create_slot()
+
+    archiver.archive_new_wal(go_on)
+
+    assert status.current().errors == ("The server no longer has WAL that was not archived.",)
 
 
 def test_an_absent_destination_loses_no_wal_and_a_lost_slot_is_reported_as_a_gap(server, place):
@@ -269,7 +349,7 @@ def test_a_new_store_waits_and_only_a_possible_backup_becomes_overdue(server):
     schedule.tick(go_on)
 
     status.measure()
-    assert metrics.backup_overdue.values == {(): 0}
+    assert (metrics.backup_overdue.values, metrics.backup_missing.values) == ({(): 0}, {(): 1})
     assert (status.current().state, slots()) == ("unavailable", 0)
     assert "other databases: other" in status.current().message
 

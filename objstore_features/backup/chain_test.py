@@ -1,0 +1,76 @@
+"""Testing that the newest backup and the WAL archived since then restore the running database.
+
+A base backup's own test ends where the backup does. This one runs after a change of timeline, and
+halfway between two base backups.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from django.db.models.functions import Now
+
+from objstore_core.base.errors import BackupDamaged, StoreError
+from objstore_features.backup import archiver, maintenance, restore_test
+from objstore_features.backup.destinations.base import Check
+from objstore_features.backup.destinations.opening import open_destination
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.postgres import primary as primaries
+from objstore_features.backup.settings import effective
+
+RETRY_S = 900.0
+_LOCK_WAIT_S = 600.0
+
+
+def is_due(state: BackupState, now: datetime) -> bool:
+    """Whether to test the chain now."""
+    if _newest(state) is None:
+        return False
+    if state.test_attempted and abs(now - state.test_attempted).total_seconds() < RETRY_S:
+        return False
+    if state.tested is None or state.tested_branch != state.branch:
+        return True
+    return (now - state.tested).total_seconds() >= effective().interval_s / 2
+
+
+def run(check: Check) -> None:
+    """A chain that fails is ended, so a new base backup follows. Errors are recorded and raised."""
+    with primaries.connect() as primary, primary.lock(maintenance.LOCK, check) as is_held:
+        if not is_held:
+            return
+        BackupState.change(test_attempted=Now())
+        # The test then has to find a commit of the current timeline.
+        archiver.archive_new_wal(check, wait_s=_LOCK_WAIT_S)
+        state = BackupState.load()
+        if (newest := _newest(state)) is None:
+            return
+        try:
+            with open_destination() as destination:
+                try:
+                    restore_test.run(
+                        destination, newest.id, check, replay_all=True, marker=state.archived
+                    )
+                except BackupDamaged as error:
+                    # The files that it lacked may be on a drive that is away.
+                    if not destination.unreachable:
+                        with primary.lock(archiver.LOCK, check, _LOCK_WAIT_S) as may_end:
+                            if may_end:
+                                archiver.abandon_chain(primary, error.message)
+                    raise
+        except (StoreError, OSError) as error:
+            reason = getattr(error, "message", str(error))
+            BackupState.change(
+                tested_branch="", test_error=f"The archived WAL did not pass its test. {reason}"
+            )
+            raise
+        record_pass(state.branch)
+
+
+def record_pass(branch: str) -> None:
+    """A restore has reached the chain and timeline that `BackupState.branch` named."""
+    BackupState.change(tested=Now(), tested_branch=branch, test_attempted=None, test_error="")
+
+
+def _newest(state: BackupState) -> Backup | None:
+    live = Backup.objects.filter(state=Backup.State.VERIFIED, chain=state.chain).exclude(chain="")
+    return live.order_by("finished").last()
