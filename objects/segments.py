@@ -38,6 +38,8 @@ class Stream(Protocol):
 class Segments(Protocol):
     """Appending small bodies, writing large ones, reading both."""
 
+    is_database_full: bool
+
     async def append(
         self, policy_name: str, ack: str, version_id: UUID, payload: Payload
     ) -> Stored: ...

@@ -17,7 +17,7 @@ from typing import Any, ParamSpec, TypeVar
 from django.db import InterfaceError, OperationalError, close_old_connections
 
 from objects.access_logs.buffer import LogBuffer
-from objects.ingest.intake import Intake
+from objects.ingest.intake import DATABASE_FULL, Intake
 from objects.metadata.commits import Commits, Outcome, Row
 from objects.metadata.found import Found, Question
 from objects.metadata.identities import buckets, callers
@@ -30,7 +30,7 @@ from objects.segments import Segments
 from objects.select.pool import WorkerPool
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import Lanes
-from objstore_core.base.errors import NoSuchBucket, SlowDown, StaleRevision, UnknownOutcome
+from objstore_core.base.errors import NoSuchBucket, SlowDown, StaleRevision, StorageFull, UnknownOutcome
 from objstore_core.base.io import progress
 from objstore_core.kms.keyring import Keyring
 from objstore_core.tenants.keyring import keyring
@@ -130,6 +130,8 @@ class Store:
         `StaleRevision` when the decision was upon what is remembered: the request begins again, as
         more than the right to it may have changed.
         """
+        if self.segments.is_database_full:
+            self.refuse_growth([row])
         group = found.bucket.tenant_id if found.bucket is not None else None
         outcome = await self.commits.commit(row, group)
         progress.advance()
@@ -141,6 +143,14 @@ class Store:
             row.decide(await self.decide_again(found))
             outcome = await self.commits.commit(row, group)
         raise SlowDown()
+
+    def refuse_growth(self, rows: list[Row]) -> None:
+        """While the database's disk is full, refuse copies and new uploads as `Intake` does bodies.
+
+        Deletes, locks and the completion of an upload go on.
+        """
+        if self.segments.is_database_full and any(row.kind in ("put", "upload") for row in rows):
+            raise StorageFull(DATABASE_FULL)
 
     async def decide_again(self, found: Found) -> Found:
         """Look again and repeat the decision; raises what the request is refused with by now."""

@@ -58,6 +58,8 @@ class Segments:
         later: Later | None = None,
     ) -> None:
         self.fleet = fleet
+        # A copy of the inventory's, so that a write reads it without a call.
+        self.is_database_full = False
         self.damage = Damage(rows)
         self.shards = ShardReads(fleet)
         self.reader = Reader(self.shards, rows, self.damage, Pace())
@@ -94,6 +96,7 @@ class Segments:
         segments = cls(rows, inventory, config)
         segments._closers = [inventory, leases]
         segments._inventory = inventory
+        segments.is_database_full = inventory.is_database_full
         segments.start()
         return segments
 
@@ -179,6 +182,8 @@ class Segments:
         while True:
             await asyncio.sleep(_TICK_S)
             self._packs.seal_due()
+            if self._inventory is not None:
+                self.is_database_full = self._inventory.is_database_full
             ticks += 1
             if ticks % _EXPIRE_TICKS == 0:
                 self.shards.expire()

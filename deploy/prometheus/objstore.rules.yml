@@ -259,6 +259,18 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The standby database on {{ $labels.member }} is far behind."}
 
+      - alert: ObjstoreDatabaseDiskLow
+        expr: max by (disk) (objstore_database_disk_low) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The database's disk at {{ $labels.disk }} is running out of space."}
+
+      - alert: ObjstoreDatabaseFull
+        expr: max(objstore_database_full) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "Writes are refused because the database's disk is nearly full."}
+
       - alert: ObjstoreBackupOverdue
         expr: max(objstore_backup_overdue) > 0
         for: 15m

@@ -47,6 +47,11 @@ DURABLE = failpoints.declare(
 _ATTEMPTS = 5
 
 
+DATABASE_FULL = (
+    "The disk of the metadata database is nearly full. Writes resume when it has room again."
+)
+
+
 class Budget:
     """Bytes of gathered bodies this process may hold."""
 
@@ -98,6 +103,8 @@ class Intake:
         encryptor: Encryptor | None = None,
     ) -> Taken:
         """Receive a body and make it durable. Size and digests are those of the plaintext."""
+        if self.segments.is_database_full:
+            raise StorageFull(DATABASE_FULL)
         try:
             return await self._take(body, draft, policy, ack, name, encryptor)
         except (NotEnoughDrives, QuorumNotMet) as error:

@@ -25,7 +25,7 @@ from objstore_features.events.models import Delivery
 from objstore_features.namespace import membership
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.models import Link
-from storage_nodes.cluster import default_policy, exposure, survey
+from storage_nodes.cluster import database_disks, default_policy, exposure, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.redundancy import LOST
@@ -62,6 +62,7 @@ def health(forecast: capacity.Forecast | None) -> Health:
     findings += [
         *_shared_disks(),
         *_service(service),
+        *_database_disks(),
         *_backups(),
         *_journal(),
         *_cells(),
@@ -147,6 +148,11 @@ def _shared_disks() -> Iterator[Finding]:
 def _service(service: availability.Availability) -> Iterator[Finding]:
     for problem in (*service.members.problems(), *service.problems()):
         yield Finding(problem.text, "See the hosts", f"{_CLUSTER}#hosts", problem.is_critical)
+
+
+def _database_disks() -> Iterator[Finding]:
+    for problem in database_disks.problems():
+        yield Finding(problem.text, "Make room on that host", _CLUSTER, problem.is_critical)
 
 
 def _backups() -> Iterator[Finding]:

@@ -13,7 +13,7 @@ from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, ac
 from objstore_core.django_helpers.admin_lists import KnownValues, LongList
 from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import FAMILIES
-from objstore_core.jobs.models import Job, JobDone, JobFamily
+from objstore_core.jobs.models import DatabaseDisk, Job, JobDone, JobFamily
 
 
 class FamilyFilter(KnownValues):
@@ -100,3 +100,10 @@ class JobFamilyAdmin(KeptAdmin):
     def resume(self, request: HttpRequest, chosen: QuerySet[JobFamily]) -> None:
         for family in chosen:
             control.resume_family(family.name, actor(request))
+
+
+@admin.register(DatabaseDisk)
+class DatabaseDiskAdmin(ReadOnlyAdmin):
+    list_display = ("name", "state", "free_bytes", "size_bytes", "is_standby", "measured")
+    search_fields = ("name",)
+    ordering = ("name",)

@@ -188,3 +188,26 @@ class FeedCursor(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class DatabaseDisk(models.Model):
+    """One host's disk for the embedded PostgreSQL (`storage_nodes.cluster.database_disks`)."""
+
+    OK = "ok"
+    LOW = "low"
+    FULL = "full"
+
+    # The host's boot id and the name, because host names need not be unique.
+    id = models.TextField(primary_key=True)
+    name = models.TextField()
+    is_standby = models.BooleanField()
+    size_bytes = models.BigIntegerField()
+    free_bytes = models.BigIntegerField()
+    state = models.TextField()
+    measured = models.DateTimeField()
+
+    class Meta:
+        db_table = "database_disk"
+
+    def __str__(self) -> str:
+        return self.name

@@ -22,6 +22,7 @@ from objstore_features.backup.postgres import primary as primaries
 from objstore_features.backup.postgres import programs
 from objstore_features.backup.postgres.primary import Primary
 from objstore_features.backup.settings import effective
+from storage_nodes.cluster import database_disks
 
 log = logging.getLogger("objstore_backup.archiver")
 
@@ -176,6 +177,8 @@ def _receive(
 
 
 def _is_database_disk_low() -> bool:
-    """Known only for an embedded server on this host."""
+    """Known only for an embedded server."""
+    if database_disks.is_full():
+        return True
     data = config().home / "postgresql"
     return data.is_dir() and scratch.spare_bytes(data) < LOW_SPACE_BYTES

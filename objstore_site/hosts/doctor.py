@@ -19,7 +19,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.kms import control
 from objstore_core.kms.models import KmsKey
 from objstore_core.tenants.keyring import keyring
-from objstore_site.hosts import redundancy, service, shared_settings, sharing
+from objstore_site.hosts import database_disk, redundancy, service, shared_settings, sharing
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
@@ -189,6 +189,7 @@ def _file_systems(config: Config) -> Iterator[Finding]:
 _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "members": (service.check_members, "Run `objstore cluster members`."),
     "database": (_database, "Start the store, or correct DATABASE_URL or the setting named."),
+    "database disk": (database_disk.check, "Run `objstore status`."),
     "redis": (_redis, "Start Redis, or correct REDIS_URL."),
     "keys": (_keys, _COPY_KEYS),
     "kms": (_kms, _REACH_PROVIDER),

@@ -16,7 +16,7 @@ from objstore_site.failover import overview
 from objstore_site.failover.client import Agents, primary_of
 from objstore_site.failover.site import Site
 from objstore_site.hosts.findings import Finding
-from storage_nodes.cluster import exposure
+from storage_nodes.cluster import database_disks, exposure
 from storage_nodes.cluster import status as storage_status
 from storage_nodes.cluster.members import HostState, Members, Mode, Problem
 from storage_nodes.cluster.status_text import size_text, status_page
@@ -37,9 +37,11 @@ def status(options: Options) -> Answer:
         ) from None
     service, backups = availability.current(found["stored"]), backup_status.current()
     if options["json"]:
+        found["database_disks"] = [asdict(disk) for disk in database_disks.current()]
         return found | {"service": service.to_dict(), "backups": asdict(backups)}
     lines = [service.summary, service.reason, *_unsaid(service.members, service.reason)]
     lines += ["", _backup_line(backups)]
+    lines += [problem.text for problem in database_disks.problems()]
     hosts = [("Hosts", [_row(host) for host in service.members.hosts])]
     return status_page(found, lines, hosts if service.members.hosts else [])
 

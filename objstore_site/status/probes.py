@@ -19,6 +19,7 @@ from objstore_site.recovery import findings as backup_findings
 from objstore_site.serve import ROLES
 from objstore_site.status.report import Problem, Report, State
 from objstore_site.status.storage import add_storage
+from storage_nodes.cluster import database_disks
 from storage_nodes.cluster import status as cluster_status
 from storage_nodes.node import keyfile
 from storage_nodes.stores.http import HttpNode
@@ -120,6 +121,9 @@ def _add_service(report: Report, config: Config, cluster: dict[str, Any]) -> Non
     for one in (*service.members.problems(), *service.problems()):
         level = State.DEGRADED if one.is_critical else State.WARNING
         report.problems.append(Problem(level, one.text, one.fix))
+    for disk in database_disks.problems():
+        level = State.DEGRADED if disk.is_critical else State.WARNING
+        report.problems.append(Problem(level, disk.text, disk.fix))
     for finding in backup_findings.check(config):
         level = State.DEGRADED if finding.level == "error" else State.WARNING
         report.problems.append(Problem(level, finding.problem, finding.fix))

@@ -38,6 +38,14 @@ DRIVES = """
            n.id, n.zone_id, n.address, n.socket, n.host, n.state, d.group_name, d.trash_bytes
       FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state <> 'removed' ORDER BY d.id
 """
+# One standby may fail, but a commit waits for the last one. See `database_disks`.
+DATABASE_DISK_STALE_S = 120
+IS_DATABASE_FULL = f"""
+    SELECT coalesce(bool_or(state = 'full') FILTER (WHERE NOT is_standby), false)
+        OR coalesce(bool_and(state = 'full') FILTER (WHERE is_standby), false)
+      FROM database_disk WHERE measured > now() - interval '{DATABASE_DISK_STALE_S} s'
+"""
+_REFRESH = f"SELECT d.*, ({IS_DATABASE_FULL}) FROM ({DRIVES}) d ORDER BY 1"
 TAKERS = """
     SELECT count(*) FROM drive d JOIN node n ON n.id = d.node_id
      WHERE d.state = 'active' AND n.state = 'up' AND d.group_name = %s
@@ -103,6 +111,7 @@ class Inventory:
         self, lanes: Lanes, config: Config, key: NodeKey, patience_s: float | None = None
     ) -> None:
         self.drives: dict[int, DriveView] = {}
+        self.is_database_full = False
         self._lanes = lanes
         self._settings = config.nodes
         self._segment_size = config.coding.segment_size
@@ -151,8 +160,9 @@ class Inventory:
 
     async def refresh(self) -> None:
         """Read the rows now."""
-        rows = await self._lanes.fetch(MISC, DRIVES)
-        self.drives = {row[0]: drive_view(row) for row in rows}
+        rows = await self._lanes.fetch(MISC, _REFRESH)
+        self.drives = {row[0]: drive_view(row[:-1]) for row in rows}
+        self.is_database_full = bool(rows and rows[0][-1])
         self._healthy = [one for one in self.drives.values() if one.can_take(self._segment_size)]
         await self._routes.forget_all_but(self.drives)
         await self._routes.probe(self.drives)

@@ -131,6 +131,7 @@ EXEMPT = {
     "capacity_sample": "History only.",
     "cdn_purge": "After a rebuild, everything is purged.",
     "change": "The source of the journal.",
+    "database_disk": "Each host measures again within seconds.",
     "django_admin_log": "The audit table records the same actions.",
     "django_content_type": "Created by migrate.",
     "django_migrations": "Created by migrate.",

@@ -43,6 +43,8 @@ VALUES (%s, %s, 'replicated', %s, 'memory', now() + interval '1 hour', '{1,2,3}'
 class MemorySegments:
     """What the verbs ask of segments, with bytes in a dictionary."""
 
+    is_database_full = False
+
     def __init__(self, lanes: Lanes) -> None:
         self._lanes = lanes
         self._bytes: dict[UUID, bytearray] = {}

@@ -22,6 +22,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs import queries
 from objstore_core.jobs.catalogue import FAMILIES, LONGEST_WAIT_S
 from objstore_features.backup import settings as backup_settings
+from storage_nodes.cluster import database_disks
 from workers.runtime.gauges import Gauges
 from workers.runtime.tasks import Due, lying, publish
 
@@ -122,10 +123,12 @@ class Dispatcher:
 def run(stop: threading.Event, dispatcher: Dispatcher | None = None) -> None:
     """Dispatch until `stop` is set; failures of PostgreSQL or Redis are waited out."""
     dispatcher, gauges = dispatcher or Dispatcher(), Gauges()
+    database_disk = database_disks.Watcher()
     while not stop.is_set():
         try:
             _listen()
             while not stop.is_set():
+                database_disk.keep()  # first, because a full disk may also stop Redis
                 dispatcher.round()
                 gauges.keep()
                 _wait_for_notice(config().jobs.poll_s)

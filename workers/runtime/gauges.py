@@ -22,7 +22,7 @@ from objstore_features.events import delivery
 from objstore_features.inventory import schedule as inventory_schedule
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.transfers import links
-from storage_nodes.cluster import exposure, survey
+from storage_nodes.cluster import database_disks, exposure, survey
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
@@ -95,6 +95,7 @@ def measure() -> None:
     availability.measure()
     backup_status.measure()
     cdn_purges.measure()
+    database_disks.publish()
     delivery.measure()
     inventory_schedule.measure()
     links.measure()

@@ -158,6 +158,7 @@ async def _plan_without_rewrite(store: Store, who: Requester, item: Item) -> Pla
 
 async def _commit(store: Store, plans: Sequence[Plan]) -> list[list[Outcome]]:
     rows = [row for one in plans for row in one.rows]
+    store.refuse_growth(rows)
     async with AsyncExitStack() as stack:
         for one in plans:
             if one.copy is not None:

@@ -40,6 +40,7 @@ class Database:
     """PostgreSQL stores the metadata and the job queue."""
     url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
     shared_buffers: int = setting("256MiB", "Page cache of the embedded server. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_within("16MiB", "1TiB"))
+    reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is 1 GiB or a tenth of the disk, whichever is less.", kind=text.optional_size)
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
     commit_connections: int = setting("1", "Connections per gateway worker for commit batches.", kind=text.positive)
     waiting_connections: int = setting("1", "Connections per gateway worker for commits that wait for a lock.", kind=text.positive)

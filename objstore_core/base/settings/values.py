@@ -130,6 +130,10 @@ def size(raw: str) -> int:
     return int(Fraction(match[1]) * 1024 ** "bkmgtp".index(match[2] or "b"))
 
 
+def optional_size(raw: str) -> int | None:
+    return size(raw) if raw else None
+
+
 def size_within(least: str, most: str, *, step: str = "1") -> Callable[[str], int]:
     """A size within bounds, and a multiple of `step`."""
 

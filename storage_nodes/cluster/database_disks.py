@@ -1,0 +1,160 @@
+"""Free space on the disks of the embedded PostgreSQL, which panics if it cannot write its WAL.
+
+Each host's dispatcher records its own disk, and gateways refuse writes while their `Inventory` says so.
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+import socket
+from dataclasses import asdict, dataclass
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+from django.db.models import QuerySet
+from django.db.models.functions import Now
+
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import DatabaseDisk
+from storage_nodes.cluster.inventory import DATABASE_DISK_STALE_S, IS_DATABASE_FULL
+from storage_nodes.cluster.status_text import size_text
+from storage_nodes.node.host import this_host
+
+log = logging.getLogger(__name__)
+
+MEASURE_EVERY_S = 2.0
+RECORD_EVERY_S = 20.0
+# What the slots may keep, and the WAL between two checkpoints.
+WAL_BYTES = 6 << 30
+# Writes resume only with this multiple of the reserve, so that the refusal does not flap.
+_RESUME_FACTOR = 1.25
+
+
+@dataclass(frozen=True, kw_only=True)
+class Measurement:
+    """The fields are an interface: `cluster status --json` prints them."""
+
+    name: str
+    is_standby: bool
+    size_bytes: int
+    free_bytes: int
+    state: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Problem:
+    """A disk that is low or full."""
+
+    text: str
+    fix: str
+    is_critical: bool
+
+
+class Watcher:
+    """Records this host's disk when its state changes, and now and then."""
+
+    def __init__(self) -> None:
+        self._measure_at = self._record_at = 0.0
+        self._recorded: Measurement | None = None
+
+    def keep(self) -> None:
+        """Called in each round of the dispatcher."""
+        now = clock.monotonic()
+        if now < self._measure_at:
+            return
+        self._measure_at, before = now + MEASURE_EVERY_S, self._recorded
+        try:
+            found = measure_here(was_full=bool(before and before.state == DatabaseDisk.FULL))
+        except OSError as error:
+            self._measure_at = now + RECORD_EVERY_S
+            log.error("The database's disk cannot be measured", extra={"why": str(error)})
+            return
+        if found is None:
+            return
+        is_same = before and (before.state, before.is_standby) == (found.state, found.is_standby)
+        if is_same and now < self._record_at:
+            return
+        key = f"{this_host()} {found.name}"
+        DatabaseDisk.objects.update_or_create(id=key, defaults=asdict(found) | {"measured": Now()})
+        DatabaseDisk.objects.filter(measured__lt=Now() - timedelta(days=1)).delete()
+        self._recorded, self._record_at = found, now + RECORD_EVERY_S
+        if not is_same and found.state != DatabaseDisk.OK:
+            log.warning("The database's disk is running out of space", extra=_logged(found))
+
+
+def measure_here(*, was_full: bool = False) -> Measurement | None:
+    """None unless this host runs an embedded server."""
+    data = config().home / "postgresql"
+    if not (data / "postmaster.pid").exists():
+        return None
+    # The WAL may be linked to another file system.
+    disks = [_measure(data, path, was_full) for path in (data, data / "pg_wal")]
+    return min(disks, key=lambda disk: (disk.state != DatabaseDisk.FULL, disk.free_bytes))
+
+
+def current() -> list[Measurement]:
+    """The disks that were measured lately, the fullest first."""
+    return [Measurement(**row) for row in _fresh().values(*Measurement.__dataclass_fields__)]
+
+
+def is_full() -> bool:
+    """Whether writes are refused."""
+    return bool(statements.one(IS_DATABASE_FULL))
+
+
+def problems() -> list[Problem]:
+    """For `status`, the doctor and the dashboard."""
+    found, refuses = [], is_full()
+    for disk in current():
+        if disk.state == DatabaseDisk.OK:
+            continue
+        is_critical = disk.state == DatabaseDisk.FULL
+        text = f"The database's disk at {disk.name} has only {size_text(disk.free_bytes)} free."
+        if is_critical:
+            text += " Writes are refused." if refuses else " That standby may stop."
+        fix = "Free space on that file system or enlarge it. Never delete files in pg_wal."
+        found.append(Problem(text=text, fix=fix, is_critical=is_critical))
+    return found
+
+
+def publish() -> None:
+    """Set the gauges."""
+    disks = current()[::-1]  # of two hosts with one name, the fuller one counts
+    metrics.database_disk_free.values = {(disk.name,): disk.free_bytes for disk in disks}
+    metrics.database_disk_low.values = {
+        (disk.name,): int(disk.state != DatabaseDisk.OK) for disk in disks
+    }
+    metrics.database_full.set(int(is_full()))
+
+
+def _measure(data: Path, path: Path, was_full: bool) -> Measurement:
+    usage, reserve = shutil.disk_usage(path), config().database.reserve_bytes
+    if reserve is None:
+        reserve = min(1 << 30, usage.total // 10)
+    if usage.free < reserve * (_RESUME_FACTOR if was_full else 1):
+        state = DatabaseDisk.FULL
+    elif usage.free < reserve + min(WAL_BYTES, usage.total // 4):
+        state = DatabaseDisk.LOW
+    else:
+        state = DatabaseDisk.OK
+    return Measurement(
+        name=f"{socket.gethostname()}:{path}",
+        is_standby=(data / "standby.signal").exists(),
+        size_bytes=usage.total,
+        free_bytes=usage.free,
+        state=state,
+    )
+
+
+def _fresh() -> QuerySet[DatabaseDisk]:
+    since = Now() - timedelta(seconds=DATABASE_DISK_STALE_S)
+    return DatabaseDisk.objects.filter(measured__gt=since).order_by("free_bytes")
+
+
+def _logged(disk: Measurement) -> dict[str, Any]:
+    return {"disk": disk.name, "free_bytes": disk.free_bytes, "state": disk.state}
