@@ -263,6 +263,12 @@ REPLICATION_VERIFY = Family(
     subject="link and mode",
     external=True,
 )
+REPLICATION_CATCH_UP = Family(
+    name="replication_catch_up",
+    does="Asks a replication destination whether it has gone back, and queues what it lacks.",
+    subject="link",
+    external=True,
+)
 IMPORT = Family(
     name="imports",
     does="Imports buckets from another store.",

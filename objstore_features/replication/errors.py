@@ -15,6 +15,10 @@ class Refused(Exception):
     """The destination refused this change."""
 
 
+class Denied(Refused):
+    """The remote's key lacks a permission."""
+
+
 class SendAlone(Exception):
     """The change's batch failed as a whole, which says nothing about the change itself."""
 

@@ -16,6 +16,8 @@ SIZE_CLASSES = {
     "medium": Q(size__gt=SMALL_BYTES, size__lte=PIECE_BYTES),
     "large": Q(size__gt=PIECE_BYTES),
 }
+# The `history` of a link that has not asked its destination yet.
+NEW_LINK = "new"
 
 
 class Remote(models.Model):
@@ -54,6 +56,15 @@ class Link(models.Model):
         default=True,
         db_default=False,
         help_text="False until the versions that an earlier release sent have their selections.",
+    )
+    history = models.TextField(
+        blank=True,
+        default=NEW_LINK,
+        db_default="",
+        help_text="The destination's history that is known to have all that was sent.",
+    )
+    probed = models.DateTimeField(
+        null=True, blank=True, help_text="When the destination was asked for its history."
     )
 
     class Meta:
@@ -164,7 +175,10 @@ class Resync(models.Model):
 
 
 class Tombstone(models.Model):
-    """A replica that was deleted here. It is kept as long as the bucket (sql/replica.sql)."""
+    """A replica that was deleted here. It is kept as long as the bucket (sql/replica.sql).
+
+    A delete that was sent to another objstore has one too, with the link's id in the digest.
+    """
 
     id = models.UUIDField(primary_key=True, help_text="A digest of bucket, key and identity.")
     bucket_id = models.UUIDField(db_index=True)

@@ -102,7 +102,7 @@ TABLES = (
     Table("remote_copy", ignore=("checked",)),
     Table("remote"),
     Table("import_identity", secret=("fingerprint",)),
-    Table("replication_link", ignore=("last_error", "report")),
+    Table("replication_link", ignore=("last_error", "report", "probed")),
     Table("replication_plain_replica"),
     Table("replication_selection"),
     Table(

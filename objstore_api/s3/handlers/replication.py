@@ -21,9 +21,12 @@ from objstore_features.replication.configuration import rules
 from objstore_features.replication.formats import batch_format, framing
 from objstore_features.replication.formats.manifest import (
     DIGEST_HEADER,
+    HISTORY_HEADER,
     PROTOCOL,
     VERSIONS,
     VERSIONS_HEADER,
+    WITH_AMENDMENTS,
+    WITH_HISTORY,
 )
 from objstore_features.replication.receiving import protocol
 
@@ -58,6 +61,7 @@ async def get_protocol(call: Call, store: Store) -> Reply:
             header(b"x-objstore-replication", str(PROTOCOL)),
             _VERSIONS,
             header(b"x-amz-bucket-region", store.config.s3.region),
+            *await _history(call, store),
         ],
     )
 
@@ -98,8 +102,16 @@ async def list_replicas(call: Call, store: Store) -> Reply:
     rank = -number("marker", call.query.get("marker", "0"), least=0, most=2**63 - 1)
     key = call.query.get("key-marker", "").partition("\0")[0]
     who, bucket = call.who, bucket_of(call).name
-    return _json_reply(await protocol.list_versions(store, who, bucket, key, rank))
+    entries = await protocol.list_versions(store, who, bucket, key, rank)
+    listed = entries if WITH_AMENDMENTS in call.query else [entry[:-1] for entry in entries]
+    return _json_reply(listed, *await _history(call, store))
 
 
-def _json_reply(value: object) -> Reply:
-    return Reply(200, [(b"content-type", b"application/json")], msgspec.json.encode(value))
+async def _history(call: Call, store: Store) -> list[tuple[bytes, bytes]]:
+    name = await protocol.history(store) if WITH_HISTORY in call.query else ""
+    return [header(HISTORY_HEADER.encode(), name)] if name else []
+
+
+def _json_reply(value: object, *headers: tuple[bytes, bytes]) -> Reply:
+    content_type = (b"content-type", b"application/json")
+    return Reply(200, [content_type, *headers], msgspec.json.encode(value))

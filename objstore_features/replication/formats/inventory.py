@@ -22,7 +22,10 @@ AFTER_KEY = 0
 _PAGE = """
     SELECT key, coalesce(source_id, id)::text, is_marker, size, etag, tags::text, rank, id::text,
            replication, encryption IS NOT NULL, lock_hold,
-           CASE WHEN lock_until > now() THEN extract(epoch FROM lock_until)::bigint ELSE 0 END
+           CASE WHEN lock_until > now() THEN extract(epoch FROM lock_until)::bigint ELSE 0 END,
+           format('%%s/%%s/%%s', extract(epoch FROM amended_at),
+                  extract(epoch FROM hold_changed_at),
+                  CASE WHEN lock_until > now() THEN lock_mode END)
       FROM version WHERE bucket_id = %(bucket)s AND key >= %(key)s
        AND (key > %(key)s OR rank > %(rank)s)
      ORDER BY key, rank LIMIT %(limit)s
@@ -44,6 +47,9 @@ class Entry(NamedTuple):
     is_encrypted: bool = False
     legal_hold: bool = False
     retained_until_s: int = 0
+    # Differs if the tags, ACL, legal hold or lock mode do. Earlier releases refuse this field, so
+    # it is sent only on request.
+    amendments: str = ""
 
 
 @dataclass

@@ -17,6 +17,9 @@ from objstore_core.base.hashing.checksums import ALGORITHMS
 # Version 1 senders require exactly this, so later versions are listed in a header of their own.
 PROTOCOL = 1
 VERSIONS_HEADER, VERSIONS = "x-objstore-replication-versions", "1, 2, 3"
+HISTORY_HEADER = "x-objstore-replication-history"
+# Query parameters that ask for that header, and for `Entry.amendments`.
+WITH_HISTORY, WITH_AMENDMENTS = "history", "amendments"
 SUBRESOURCE = "objstore-replica"
 DIGEST_HEADER = "x-amz-objstore-manifest-sha256"
 MAX_MANIFEST_BYTES = 2 << 20

@@ -15,6 +15,7 @@ from objects.access.screening import screen
 from objects.services import admission
 from objects.store import Store
 from objstore_core.base import request_context
+from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import InvalidArgument, NoSuchBucket
 from objstore_core.base.io.streams import Body, Whole
 from objstore_core.base.names import check_key
@@ -27,6 +28,9 @@ from objstore_features.replication.formats.manifest import Manifest, Progress
 from objstore_features.replication.receiving.receive import commit
 from objstore_features.replication.receiving.staging import receive_piece
 from objstore_features.replication.transfers.backlog import ORIGIN
+
+# A database that was promoted or restored has the old lineage until the journal has noticed.
+_HISTORY = "SELECT md5(lineage::text) FROM journal_state WHERE origin = journal_origin()"
 
 
 async def apply(
@@ -81,3 +85,9 @@ async def list_versions(
     wanted = [Permission("s3:ReplicateObject")]
     permissions.require_for_prefix(found.caller, who.client, bucket, "", wanted)
     return await store.ask(inventory.page, bucket.id, key, rank)
+
+
+async def history(store: Store) -> str:
+    """A name that changes whenever the database may have gone back. Empty until it has one."""
+    row = await store.lanes.fetch_one(MISC, _HISTORY, ())
+    return str(row[0]) if row else ""

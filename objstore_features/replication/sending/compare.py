@@ -33,7 +33,7 @@ _EXPIRED = """
      WHERE id = ANY (%s::uuid[]) AND headers = lifecycle_marker_headers()
 """
 _QUEUE = """
-    SELECT select_version(%(link)s, v.id), queue_transfer(%(link)s, %(action)s, v, false)
+    SELECT select_version(%(link)s, v.id), queue_transfer(%(link)s, %(action)s, v, %(ask)s)
       FROM version v WHERE id = %(version)s AND NOT EXISTS (
            SELECT FROM replication_transfer WHERE link_id = %(link)s AND version_id = v.id
               AND (action = 'amend') = (%(action)s = 'amend'))
@@ -62,6 +62,7 @@ class Comparison:
         self._link, self._rules, self._target = link, rules, target
         self._report, self._mode, self._everything = report, mode, everything
         self._needed: dict[Entry, str] = {}
+        self._may_be_there = False
         # Ids of the step's versions: selected for the link, still queued, and made by lifecycle.
         self._selected: set[str] = set()
         self._queued: set[str] = set()
@@ -70,7 +71,7 @@ class Comparison:
     def steps(self, after: str) -> Iterator[str]:
         """Compare the keys after one; yields the last key of each step."""
         keys = inventory.by_key(
-            inventory.entries(self._link.bucket_id, after), self._target.entries(after)
+            inventory.entries(self._link.bucket_id, after), self._theirs(after)
         )
         compare = self._versions if self._target.keeps_identity else self._current
         while step := list(islice(keys, KEYS_PER_STEP)):
@@ -82,6 +83,9 @@ class Comparison:
                 self._queue()
             self._needed.clear()
             yield step[-1][0]
+
+    def _theirs(self, after: str) -> Iterator[Entry]:
+        return self._target.entries(after)
 
     def _load(self, entries: list[Entry]) -> None:
         ids = [entry.id for entry in entries]
@@ -188,5 +192,7 @@ class Comparison:
         keys = {entry.key for entry in self._needed}
         link.transfer_set.filter(key__in=keys).exclude(retry_at=None).update(retry_at=None)
         for entry, action in self._needed.items():
-            statements.rows(_QUEUE, link=link.id, action=str(action), version=entry.id)
+            statements.rows(
+                _QUEUE, link=link.id, action=str(action), version=entry.id, ask=self._may_be_there
+            )
         backlog.set_status(ids)

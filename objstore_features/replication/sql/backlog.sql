@@ -45,6 +45,13 @@ BEGIN
             CASE WHEN the_action = 'delete' THEN coalesce(v.source_id, v.id) ELSE v.id END,
             CASE WHEN the_action IN ('amend', 'delete') THEN 0 ELSE v.size END, v.is_marker, 0, '',
             CASE WHEN may_be_there AND NOT is_plain_link(the_link) THEN now() END);
+    -- For a destination that goes back to before the delete (sending/catch_up.py).
+    IF the_action = 'delete' THEN
+        INSERT INTO replication_tombstone (id, bucket_id)
+        SELECT tombstone_id(l.id, v.key, coalesce(v.source_id, v.id)), v.bucket_id
+        FROM replication_link l JOIN remote r ON r.id = l.remote_id WHERE l.id = the_link AND r.is_objstore
+        ON CONFLICT DO NOTHING;
+    END IF;
 END
 $$;
 

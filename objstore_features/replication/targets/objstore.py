@@ -10,14 +10,17 @@ import msgspec
 
 from objstore_core.base.io import bridge
 from objstore_core.base.io.streams import SMALL, Body
-from objstore_features.replication.errors import Refused
+from objstore_features.replication.errors import Denied, Refused
 from objstore_features.replication.formats import framing
 from objstore_features.replication.formats.batch_format import Item
 from objstore_features.replication.formats.inventory import AFTER_KEY, Entry
 from objstore_features.replication.formats.manifest import (
     DIGEST_HEADER,
+    HISTORY_HEADER,
     SUBRESOURCE,
     VERSIONS_HEADER,
+    WITH_AMENDMENTS,
+    WITH_HISTORY,
     Manifest,
     Progress,
 )
@@ -31,6 +34,8 @@ T = TypeVar("T")
 
 # In bytes per second. Single requests can use up a lower limit, and do so more evenly.
 _MIN_BATCH_BANDWIDTH = 1 << 20
+# A listing from here is empty.
+_LAST_KEY = "\U0010ffff" * 4
 
 
 class ObjstoreTarget(IdentityTarget):
@@ -71,9 +76,24 @@ class ObjstoreTarget(IdentityTarget):
     async def send_piece(self, key: str, manifest: Manifest, content: Body) -> Progress:
         return _decode(await self._post(key, manifest, content), Progress)
 
-    def entries(self, after: str) -> Iterator[Entry]:
+    def history(self) -> tuple[str, bool]:
+        """The name of the destination's history, and whether its versions may be listed. Blocks.
+
+        The name is empty if the destination runs an earlier release, or has yet to begin one.
+        """
+        headers = bridge.run(self._http.service_headers(f"{SUBRESOURCE}&{WITH_HISTORY}"))
+        if HISTORY_HEADER not in headers:
+            return "", False
+        # The bucket may be in another cell than the one that answered.
+        query = {SUBRESOURCE: "", WITH_HISTORY: "", "key-marker": _LAST_KEY}
+        try:
+            return bridge.run(self._http.request("GET", "", query))[0].get(HISTORY_HEADER, ""), True
+        except Denied:
+            return headers[HISTORY_HEADER], False
+
+    def entries(self, after: str, *, with_amendments: bool = False) -> Iterator[Entry]:
         position = (after, AFTER_KEY)
-        while rows := self._page(*position):
+        while rows := self._page(*position, with_amendments):
             if (rows[-1].key, rows[-1].rank) <= position:
                 raise Refused("The remote's listing does not advance.")
             yield from rows
@@ -97,8 +117,9 @@ class ObjstoreTarget(IdentityTarget):
             self._versions = _versions(received)
         return document
 
-    def _page(self, key: str, rank: int) -> list[Entry]:
+    def _page(self, key: str, rank: int, with_amendments: bool = False) -> list[Entry]:
         query = {SUBRESOURCE: "", "key-marker": key, "marker": str(-rank)}
+        query |= {WITH_AMENDMENTS: ""} if with_amendments else {}
         return _decode(bridge.run(self._http.request("GET", "", query))[1], list[Entry])
 
 

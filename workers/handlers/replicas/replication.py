@@ -7,12 +7,18 @@ from typing import Any
 
 from django.db.models import Exists, OuterRef
 
-from objstore_core.jobs.catalogue import REPLICATE, REPLICATION, REPLICATION_RESYNC, Family
+from objstore_core.jobs.catalogue import (
+    REPLICATE,
+    REPLICATION,
+    REPLICATION_CATCH_UP,
+    REPLICATION_RESYNC,
+    Family,
+)
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import FAILED, Job
 from objstore_core.jobs.step import Step
 from objstore_features.replication.models import Link, Resync, Transfer
-from objstore_features.replication.sending import ordering
+from objstore_features.replication.sending import catch_up, ordering
 from objstore_features.replication.transfers import backlog
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -34,6 +40,9 @@ def replication(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     requested = {str(one) for one in Resync.objects.values_list("bucket_id", flat=True)}
     for bucket_id in sorted(requested and requested - _active(REPLICATION_RESYNC)):
         enqueue(REPLICATION_RESYNC, bucket_id)
+    unasked = {str(one) for one in catch_up.due().values_list("id", flat=True)}
+    for link_id in sorted(unasked and unasked - _active(REPLICATION_CATCH_UP)):
+        enqueue(REPLICATION_CATCH_UP, link_id)
 
 
 def _active(family: Family) -> set[str]:

@@ -1,0 +1,203 @@
+"""A destination whose database went back gets what it lacks from its source."""
+
+from datetime import timedelta
+from uuid import uuid4
+
+import msgspec
+import pytest
+
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import NotYet
+from objstore_features.replication.formats.manifest import HISTORY_HEADER
+from objstore_features.replication.models import Link, Tombstone, Transfer
+from tests.support.front import error, serving, to_site
+from tests.support.in_process.replicating import DELETES, link, own_remote, run, versions
+from workers.handlers.replicas.replication_catch_up import replication_catch_up
+
+ALLOW = {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
+NO_LISTING = {"Effect": "Deny", "Action": "s3:ListBucketVersions", "Resource": "*"}
+_STATE = ("key", "is_marker", "is_latest", "etag", "tags", "lock_mode", "lock_until", "lock_hold")
+_TABLES = {
+    "extent": "version_id IN (SELECT id FROM version WHERE bucket_id = %s)",
+    "version": "bucket_id = %s",
+    "replication_tombstone": "bucket_id = %s",
+}
+
+
+class Pair:
+    """A link through a remote, whose destination can be saved and taken back."""
+
+    def __init__(self, api, s3, front, *denials):
+        self.source, self.target = api.new_bucket("Enabled"), api.new_bucket("Enabled")
+        for name in (self.source, self.target):
+            lock = {"ObjectLockEnabled": "Enabled"}
+            s3.put_object_lock_configuration(Bucket=name, ObjectLockConfiguration=lock)
+        remote = own_remote(api.new_user(ALLOW, *denials), front)
+        link(api, self.source, (f"arn:objstore:s3:{remote}::{self.target}", DELETES))
+        self._s3 = s3
+        self._id = statements.one("SELECT id FROM bucket WHERE name = %s", self.target)
+        begin_history()
+        self.sync()
+
+    def put(self, key):
+        made = self._s3.put_object(Bucket=self.source, Key=key, Body=key.encode())
+        return {"Bucket": self.source, "Key": key, "VersionId": made["VersionId"]}
+
+    def probe(self):
+        list(replication_catch_up(str(Link.objects.get().id), None, None))
+
+    def sync(self):
+        run(self.source)
+        self.probe()
+        run(self.source)
+
+    def save(self):
+        run(self.source)
+        self._saved = {
+            table: statements.one(
+                f"SELECT jsonb_agg(t)::text FROM {table} t WHERE {rows}", self._id
+            )
+            for table, rows in _TABLES.items()
+        }
+
+    def go_back(self):
+        run(self.source)
+        statements.changed("SET session_replication_role = replica")
+        try:
+            statements.changed("DELETE FROM listing_position")
+            for table, rows in _TABLES.items():
+                statements.changed(f"DELETE FROM {table} WHERE {rows}", self._id)
+            for table, saved in self._saved.items():
+                restored = f"SELECT * FROM jsonb_populate_recordset(NULL::{table}, %s::jsonb)"
+                statements.changed(f"INSERT INTO {table} {restored}", saved)
+        finally:
+            statements.changed("RESET session_replication_role")
+        begin_history()
+
+
+def begin_history():
+    statements.changed("DELETE FROM journal_state")
+    statements.changed(
+        "INSERT INTO journal_state (lineage, origin, number) VALUES (%s, journal_origin(), 0)",
+        uuid4(),
+    )
+
+
+def state(bucket):
+    return list(versions(bucket).values_list(*_STATE))
+
+
+@pytest.fixture
+def front(site):
+    Link.objects.all().delete()
+    with serving(to_site(site.send_s3)) as front:
+        yield front
+    Link.objects.all().delete()
+    Job.objects.filter(family="replication_catch_up").delete()
+    statements.changed("DELETE FROM journal_state")
+
+
+def test_lost_versions_deletes_and_locks_are_sent_again(api, s3, front):
+    pair, until = Pair(api, s3, front), clock.now() + timedelta(days=1)
+    erased, held, released, stricter = map(pair.put, ("erased", "held", "released", "stricter"))
+    pair.put("hidden")
+    s3.put_object_legal_hold(**released, LegalHold={"Status": "ON"})
+    s3.put_object_retention(**stricter, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": until})
+    pair.save()
+    pair.put("new")
+    s3.delete_object(**erased)
+    s3.delete_object(Bucket=pair.source, Key="hidden")
+    s3.put_object_legal_hold(**held, LegalHold={"Status": "ON"})
+    s3.put_object_legal_hold(**released, LegalHold={"Status": "OFF"})
+    compliance = {"Mode": "COMPLIANCE", "RetainUntilDate": until}
+    s3.put_object_retention(**stricter, Retention=compliance, BypassGovernanceRetention=True)
+    pair.go_back()
+    assert state(pair.target) != state(pair.source)
+
+    pair.sync()
+
+    assert state(pair.target) == state(pair.source)
+    assert Link.objects.get().report["problems"]["deleted"] == 1
+    front.calls.clear()
+    pair.sync()
+    assert [call.method for call in front.calls] == ["GET", "GET"]
+
+
+def test_what_was_done_at_the_destination_stays(api, s3, front):
+    pair = Pair(api, s3, front)
+    pair.put("deleted there")
+    forgotten = pair.put("lost here")
+    run(pair.source)
+    replica = versions(pair.target).get(key="deleted there")
+    s3.delete_object(Bucket=pair.target, Key=replica.key, VersionId=replica.id.hex)
+    s3.put_object(Bucket=pair.target, Key="written there")
+    # As if the source had gone back: it has neither the version nor a record of a delete.
+    s3.delete_object(**forgotten)
+    Transfer.objects.all().delete()
+    Tombstone.objects.exclude(bucket_id=replica.bucket_id).delete()
+    pair.save()
+    pair.go_back()
+
+    pair.sync()
+
+    assert [row[0] for row in state(pair.target)] == ["lost here", "written there"]
+    assert not Transfer.objects.exists()
+
+
+def test_a_key_that_may_not_list_sends_everything_again(api, s3, front):
+    pair = Pair(api, s3, front, NO_LISTING)
+    pair.put("kept")
+    pair.save()
+    pair.put("lost")
+    pair.go_back()
+
+    pair.sync()
+
+    assert state(pair.target) == state(pair.source)
+
+
+def test_an_outage_during_the_comparison_only_delays_it(api, s3, front):
+    pair, forward = Pair(api, s3, front), front.answer
+    pair.save()
+    pair.put("lost")
+    pair.go_back()
+    front.answer = lambda call: error(503) if "amendments" in call.query else forward(call)
+    with pytest.raises(NotYet):
+        pair.probe()
+    front.answer = forward
+
+    pair.sync()
+
+    assert state(pair.target) == state(pair.source)
+
+
+def test_peers_of_an_earlier_release_see_nothing_new(api, s3, front):
+    pair, forward = Pair(api, s3, front), front.answer
+    pair.put("one")
+    run(pair.source)
+    (entry,) = msgspec.json.decode(api.s3("GET", f"/{pair.target}?objstore-replica").body)
+    assert len(entry) == 12
+
+    def without_history(call):
+        status, headers, body = forward(call)
+        headers.pop(HISTORY_HEADER, None)
+        return status, headers, body
+
+    front.answer = without_history
+    begin_history()
+    front.calls.clear()
+    pair.probe()
+    assert (len(front.calls), Link.objects.get().report) == (1, None)
+
+
+def test_the_schedule_asks_each_destination_now_and_then(api, s3, front):
+    pair, jobs = Pair(api, s3, front), Job.objects.filter(family="replication_catch_up")
+    assert jobs.delete()[0] == 1
+    run(pair.source)
+    assert not jobs.exists()
+
+    Link.objects.update(probed=clock.now() - timedelta(minutes=6))
+    run(pair.source)
+    assert jobs.exists()
