@@ -30,7 +30,13 @@ from objects.segments import Segments
 from objects.select.pool import WorkerPool
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import Lanes
-from objstore_core.base.errors import NoSuchBucket, SlowDown, StaleRevision, StorageFull, UnknownOutcome
+from objstore_core.base.errors import (
+    NoSuchBucket,
+    SlowDown,
+    StaleRevision,
+    StorageFull,
+    UnknownOutcome,
+)
 from objstore_core.base.io import progress
 from objstore_core.kms.keyring import Keyring
 from objstore_core.tenants.keyring import keyring

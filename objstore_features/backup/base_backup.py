@@ -13,7 +13,14 @@ from django.db.models.functions import Now
 
 from objstore_core.base.errors import BackupError, BackupUnavailable, StoreError
 from objstore_core.jobs.step import NotYet
-from objstore_features.backup import archiver, chain_test, envelope, maintenance, names, restore_test
+from objstore_features.backup import (
+    archiver,
+    chain_test,
+    envelope,
+    maintenance,
+    names,
+    restore_test,
+)
 from objstore_features.backup.catalog import Entry, Manifest
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.destinations.opening import open_destination

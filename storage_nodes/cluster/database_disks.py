@@ -1,6 +1,6 @@
 """Free space on the disks of the embedded PostgreSQL, which panics if it cannot write its WAL.
 
-Each host's dispatcher records its own disk, and gateways refuse writes while their `Inventory` says so.
+Each host's dispatcher records its own disk. Gateways learn the result through their `Inventory`.
 """
 
 from __future__ import annotations

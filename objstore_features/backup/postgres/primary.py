@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import select
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import datetime
 from functools import cached_property
 from typing import Any
@@ -94,7 +94,7 @@ class Primary:
         """
         start = f"START_REPLICATION PHYSICAL {timelines.format_lsn(lsn)} TIMELINE {timeline}"
         replication = make_conninfo(**self._parameters, replication="true")
-        with psycopg.connect(replication, autocommit=True) as connection:
+        with closing(psycopg.connect(replication, autocommit=True)) as connection:
             state = _streaming_error(connection, start)
         return state == psycopg.errors.UndefinedFile.sqlstate
 

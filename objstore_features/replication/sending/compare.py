@@ -70,9 +70,7 @@ class Comparison:
 
     def steps(self, after: str) -> Iterator[str]:
         """Compare the keys after one; yields the last key of each step."""
-        keys = inventory.by_key(
-            inventory.entries(self._link.bucket_id, after), self._theirs(after)
-        )
+        keys = inventory.by_key(inventory.entries(self._link.bucket_id, after), self._theirs(after))
         compare = self._versions if self._target.keeps_identity else self._current
         while step := list(islice(keys, KEYS_PER_STEP)):
             self._load([entry for _, ours, _ in step for entry in ours])

@@ -164,6 +164,10 @@ def test_a_restore_follows_a_failover_and_starts_without_patronis_settings(serve
     assert not list(place.glob("backup-scratch-*"))
 
 
+def write_wal(rows):
+    statements.changed(f"CREATE TABLE filler AS SELECT generate_series(1, {rows})")
+
+
 def go_back(server, place, *, as_standby=False):
     """Archive a commit, then start an earlier copy of the database. Returns the time."""
     base_backup.create(go_on)
@@ -172,6 +176,7 @@ def go_back(server, place, *, as_standby=False):
     server.stop()
     subprocess.run(["cp", "-a", server.data, place / "copy"], check=True)
     server.start()
+    write_wal(20_000)
     abandoned = note("abandoned")
     archiver.archive_new_wal(go_on)
     assert status.current().state == "ok"
@@ -183,9 +188,8 @@ def go_back(server, place, *, as_standby=False):
         (server.data / "standby.signal").touch()
     server.start()
     if as_standby:
-        assert statements.one("SELECT pg_promote()")
-    # Positions alone no longer tell the two histories apart.
-    statements.changed("CREATE TABLE filler AS SELECT generate_series(1, 50000)")
+        with psycopg.connect(server.url()) as standby:
+            assert standby.execute("SELECT pg_promote()").fetchone() == (True,)
     note("recovered")
     return abandoned
 
@@ -193,6 +197,7 @@ def go_back(server, place, *, as_standby=False):
 @pytest.mark.parametrize("as_standby", [False, True])
 def test_a_database_that_went_back_begins_a_new_chain(server, place, as_standby):
     abandoned = go_back(server, place, as_standby=as_standby)
+    write_wal(50_000)  # the server's position is then beyond the archive's
     assert status.current().state == "pending"
 
     archiver.archive_new_wal(go_on)
