@@ -17,6 +17,7 @@ from objects.models import (
     ObjectAccess,
     Part,
     RemoteCopy,
+    SegmentErasure,
     Transfer,
     Upload,
     Usage,
@@ -160,3 +161,11 @@ class AccessSummaryAdmin(ReadOnlyAdmin):
     list_display = ("bucket_id", "scanned", "promoted_on", "promoted_bytes")
     search_fields = ("=bucket_id",)
     ordering = ("bucket_id",)
+
+
+@admin.register(SegmentErasure)
+class SegmentErasureAdmin(ReadOnlyAdmin):
+    list_display = ("segment_id", "checked", "named_bytes")
+    search_fields = ("=segment_id",)
+    ordering = ("-segment_id",)
+    show_full_result_count = False

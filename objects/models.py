@@ -384,3 +384,17 @@ class AccessSummary(models.Model):
 
     def __str__(self) -> str:
         return str(self.bucket_id)
+
+
+class SegmentErasure(models.Model):
+    """When a segment was last found to hold no deleted bytes (maintenance/erasure.py)."""
+
+    segment_id = models.UUIDField(primary_key=True)
+    checked = models.DateTimeField()
+    named_bytes = models.BigIntegerField(help_text="What extents named then.")
+
+    class Meta:
+        db_table = "segment_erasure"
+
+    def __str__(self) -> str:
+        return str(self.segment_id)

@@ -168,6 +168,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Change feed consumer {{ $labels.consumer }} must resync and has not started."}
 
+      - alert: ObjstoreErasureOverdue
+        expr: max(objstore_erasure_overdue_segments) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations: {summary: "Deleted data may be on the drives for longer than the erasure period."}
+
       - alert: ObjstoreScrubOverdue
         expr: max(objstore_scrub_overdue_segments) > 0
         for: 1d

@@ -95,6 +95,12 @@ COMPACT = Family(
     every_s=60,
     lease_s=60.0,
 )
+ERASE = Family(
+    name="erase",
+    does="Rewrites segments that hold deleted bytes, so that those are erased in time.",
+    every_s=3600,
+    lease_s=60.0,
+)
 LIFECYCLE = Family(
     name="lifecycle",
     does="Applies lifecycle rules: expires objects and uploads, and queues transitions.",

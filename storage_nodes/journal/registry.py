@@ -160,6 +160,7 @@ EXEMPT = {
     "quota_bound": "A cache; the next write counts again.",
     "retired_layout": "Garbage collection finds unreferenced shards on the drives.",
     "segment_check": "The next scrub verifies old segments again.",
+    "segment_erasure": "The erase job checks old segments again.",
     "segment_shard": "Rebuild finds missing shards on the drives.",
     "tier_transfer": "An unfinished move starts again; what it had written is collected.",
     "traffic_sample": "History only.",

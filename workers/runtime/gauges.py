@@ -134,6 +134,8 @@ def _publish_survey() -> None:
     if found is None:
         return
     metrics.scrub_overdue.set(found["scrub"]["overdue"])
+    if "erasure_overdue" in found:  # not if a worker of an earlier release took the survey
+        metrics.erasure_overdue.set(found["erasure_overdue"])
     metrics.inconsistent_segments.set(found["scrub"]["inconsistent"])
     tolerance = found["stored"]["tolerance"].items()
     metrics.stored_tolerance.values = {(name,): n for name, n in tolerance if n is not None}

@@ -231,6 +231,7 @@ class Jobs:
     grace_s: float = setting("60", "How long replaced copies stay readable.", kind=text.number)
     compact_below: float = setting("0.6", "A segment is compacted when its live fraction falls below this.", kind=text.fraction)
     compact_after_s: float = setting("600", "Minimum time since a segment's last change before it is compacted.", kind=text.number)
+    erase_within_s: float = setting("2592000", "Time within which deleted bytes move to the trash, even if that frees little space (30 days); 0 leaves them to compaction.", kind=text.number)
     trash_s: float = setting("86400", "Maximum time files stay in the trash, and how long unused copies stay on remote tiers.", kind=text.number)
     trash_fraction: float = setting("0.05", "Maximum fraction of a drive used by trash.", kind=text.fraction)
     scrub_period_s: float = setting("2592000", "Time within which every shard is verified (30 days).", kind=text.positive_number)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from objects.maintenance import erasure
 from objstore_core.jobs.catalogue import SURVEY
 from objstore_core.jobs.step import Step
 from objstore_features.activity import capacity, traffic
@@ -16,4 +17,5 @@ def survey(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """The result is kept as the finished job's cursor."""
     capacity.record()
     traffic.expire()
-    yield Step(done=1, total=1, cursor=cursor or measure())
+    found = cursor or measure() | {"erasure_overdue": erasure.count_overdue()}
+    yield Step(done=1, total=1, cursor=found)

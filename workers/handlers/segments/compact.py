@@ -75,6 +75,21 @@ def merge(sparse: Sequence[Sparse], here: Storage, context: Context) -> Iterator
         yield _move(group, here, context)
 
 
+def rewrite_all(segments: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
+    """`merge`, even if that frees no room or holds up deletes. It leaves the reserve alone."""
+    crowded = [[one] for one in segments if one.extents > targets.MOST_EXTENTS]
+    for group in (*_together(segments), *crowded):
+        yield _move(group, here, context, is_for_room=False)
+
+
+def read_space(row: SegmentRow, here: Storage, bad: dict[int, str]) -> bytearray:
+    """A segment's whole address space. `bad` is told which shards were missing or corrupt."""
+    layout = layout_of(row, here)
+    if isinstance(layout, CodedLayout):
+        return run(coded_space.read(layout, here.stores, bad))
+    return run(copies.read(layout, here.stores)).content
+
+
 def _together(sparse: Sequence[Sparse]) -> Iterator[list[Sparse]]:
     """Those of one policy, as many as one segment has room for and may move at once."""
     most = config().coding.segment_size
@@ -93,15 +108,17 @@ def _together(sparse: Sequence[Sparse]) -> Iterator[list[Sparse]]:
     yield from groups.values()
 
 
-def _move(group: Sequence[Sparse], here: Storage, context: Context) -> int:
+def _move(
+    group: Sequence[Sparse], here: Storage, context: Context, *, is_for_room: bool = True
+) -> int:
     """Write what is left of these segments into one; how many are gone."""
-    if len(group) == 1 and group[0].size - group[0].named < WORTH_BYTES:
+    if is_for_room and len(group) == 1 and group[0].size - group[0].named < WORTH_BYTES:
         return 0
     wanted = policy(group[0].policy)
     gathering = Gathering(new_id())
     purpose: Purpose = "shard"
     drives = targets.drives_for(gathering.target, wanted, here)
-    if len(drives) < wanted.width:
+    if is_for_room and len(drives) < wanted.width:
         purpose = "moved"
         drives = targets.full_drives_for(gathering.target, wanted, here)
     if len(drives) < wanted.width:
@@ -125,15 +142,10 @@ def _take(segment_id: UUID, gathering: Gathering, here: Storage) -> SegmentRow |
     row = layouts.segment(segment_id)
     if row is None or row.state not in ("sealed", "stored"):
         return None
-    layout = layout_of(row, here)
     records, ranges = rewrite.named(row.id).records, rewrite.ranges(row.id)
     bad: dict[int, str] = {}
     try:
-        if isinstance(layout, CodedLayout):
-            space = run(coded_space.read(layout, here.stores, bad))
-        else:
-            space = run(copies.read(layout, here.stores)).content
-        gathering.take(row.id, records, space, ranges)
+        gathering.take(row.id, records, read_space(row, here, bad), ranges)
     except NotEnoughShards:
         for index, state in bad.items():
             layouts.noticed(row, index, state)  # repair reads through what is on record
