@@ -41,6 +41,7 @@ from objstore_core.base.errors import (
     TooManyBuckets,
 )
 from objstore_core.base.names import check_bucket_name, random_hex
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import DEFAULT_POLICY
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.kms import control as kms
@@ -51,6 +52,12 @@ from storage_nodes.policy import for_drive_count, policy
 
 # In place of a storage policy: the bucket follows the store's default.
 FOLLOW_DEFAULT = "default"
+# A change also binds the bucket's Swift segment containers. Commits take locks in the same order.
+_LOCK = """
+    SELECT pg_advisory_xact_lock(high, low) FROM (
+        SELECT l.* FROM (SELECT %(id)s::uuid UNION SELECT id FROM segment_buckets(%(id)s)) b (id),
+                        lock_bucket(b.id) l ORDER BY high, low) locks
+"""
 
 
 def create(
@@ -148,6 +155,9 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
             audit.record(
                 actor, "bucket.versioning", bucket.name, tenant_id=bucket.tenant_id, status=status
             )
+        if status == ENABLED:
+            for segments in _segment_buckets(bucket):
+                set_versioning(segments.id, ENABLED, actor=actor)
 
 
 def set_object_lock(bucket_id: UUID, default: DefaultRetention | None, *, actor: str = "") -> None:
@@ -161,6 +171,11 @@ def set_object_lock(bucket_id: UUID, default: DefaultRetention | None, *, actor:
             bucket.object_lock = True
             bucket.save(update_fields=["object_lock"])
             audit.record(actor, "bucket.object_lock", bucket.name, tenant_id=bucket.tenant_id)
+        for segments in _segment_buckets(bucket):
+            own = _document(segments, DefaultRetention.KIND)
+            if own in (None, _document(bucket, DefaultRetention.KIND)):
+                set_versioning(segments.id, ENABLED, actor=actor)
+                set_object_lock(segments.id, default, actor=actor)
         if default is None:
             delete_document(bucket_id, DefaultRetention.KIND, actor=actor)
         else:
@@ -179,6 +194,9 @@ def set_durability(
     with locked(bucket_id) as bucket:
         if own:
             groups.require_open_to(policy(own).group, bucket.tenant_id)
+        for segments in _segment_buckets(bucket):
+            if (segments.storage_policy, segments.ack) == (bucket.storage_policy, bucket.ack):
+                set_durability(segments.id, storage_policy=storage_policy, ack=ack, actor=actor)
         wanted = storage_policy and (own or _default_for(bucket.tenant_id))
         settings = {"storage_policy": wanted, "ack": ack}
         changed = {name: value for name, value in settings.items() if value}
@@ -223,6 +241,8 @@ def put_document(bucket_id: UUID, kind: str, body: str, *, actor: str = "") -> N
     """Keep `body` as the bucket's document of that kind."""
     assert kind in DOCUMENT_KINDS, kind
     with locked(bucket_id) as bucket:
+        for segments in _with_copied_encryption(bucket, kind):
+            put_document(segments.id, kind, body, actor=actor)
         BucketDocument.objects.update_or_create(
             bucket=bucket, kind=kind, defaults={"body": body, "changed": Now()}
         )
@@ -244,6 +264,8 @@ def delete_document(bucket_id: UUID, kind: str, *, actor: str = "") -> None:
     """Forget the bucket's document of that kind, if there is one."""
     assert kind in DOCUMENT_KINDS, kind
     with locked(bucket_id) as bucket:
+        for segments in _with_copied_encryption(bucket, kind):
+            delete_document(segments.id, kind, actor=actor)
         number, _ = BucketDocument.objects.filter(bucket=bucket, kind=kind).delete()
         lifts_default = kind == PublicAccessBlock.KIND and bucket.legacy_acls
         if lifts_default:
@@ -284,9 +306,7 @@ def locked(bucket_id: UUID, *, in_any_role: bool = False) -> Iterator[Bucket]:
     """
     with transaction.atomic():
         with connection.cursor() as cursor:
-            cursor.execute(
-                "SELECT pg_advisory_xact_lock(l.high, l.low) FROM lock_bucket(%s) l", [bucket_id]
-            )
+            cursor.execute(_LOCK, {"id": bucket_id})
         # Not before the lock: a statement sees what was committed when it began.
         bucket = Bucket.objects.filter(pk=bucket_id).first()
         if bucket is None:
@@ -301,6 +321,23 @@ def storage_columns(tenant_id: UUID, storage_policy: str) -> dict[str, object]:
     if own := _own_policy(storage_policy):
         groups.require_open_to(policy(own).group, tenant_id)
     return {"storage_policy": own or _default_for(tenant_id), "follows_default": not own}
+
+
+def _segment_buckets(bucket: Bucket) -> list[Bucket]:
+    """The Swift segment containers to which a change of this bucket is passed on."""
+    ids = [row[0] for row in statements.rows("SELECT id FROM segment_buckets(%s)", bucket.id)]
+    return list(Bucket.objects.filter(id__in=ids).exclude(documents__kind=directory.ROLE))
+
+
+def _with_copied_encryption(bucket: Bucket, kind: str) -> list[Bucket]:
+    """A segment container starts with a copy of the default encryption, which must not go stale."""
+    if kind != BucketEncryption.KIND or (body := _document(bucket, kind)) is None:
+        return []
+    return [one for one in _segment_buckets(bucket) if _document(one, kind) == body]
+
+
+def _document(bucket: Bucket, kind: str) -> str | None:
+    return bucket.documents.filter(kind=kind).values_list("body", flat=True).first()
 
 
 def _container_name_if_taken(tenant_id: UUID, name: str) -> str | None:

@@ -30,6 +30,8 @@ class RequestPlan:
     def of(cls, bucket: BucketView) -> RequestPlan:
         """Parses no document."""
         documents, standard = bucket.documents, bucket.storage_classes.get(STANDARD)
+        if bucket.manifest_bucket is not None:
+            documents = {**bucket.manifest_bucket.documents, **documents}
         is_local = standard is not None and not standard.is_remote
         return cls(
             restricts_root=bucket.suspended or BucketPolicy.KIND in documents,

@@ -9,6 +9,7 @@ from uuid import UUID
 
 from buckets.access_levels import FREQUENT, INTELLIGENT_TIERING, MAPPED, Levels, levels_from
 from buckets.configuration.bucket import BucketConfiguration
+from buckets.manifest_bucket import ManifestBucket
 from buckets.request_plan import RequestPlan
 from buckets.storage_classes import (
     BUILT_IN,
@@ -47,7 +48,10 @@ class BucketView:
     legacy_acls: bool = False
     drive_group: str = ""  # that the tenant is pinned to
     suspended: bool = False  # its tenant
-    has_quota: bool = False  # its own or its tenant's
+    has_quota: bool = False  # its own, its tenant's or that of its `manifest_bucket`
+    has_own_quota: bool = False
+    # Set if this is a Swift segment container.
+    manifest_bucket: ManifestBucket | None = field(default=None, compare=False)
     rate_limit: int | None = None
     storage_classes: Classes = field(default_factory=lambda: BUILT_IN)
     access_levels: Levels = field(default_factory=dict)
@@ -58,8 +62,12 @@ class BucketView:
     plan: RequestPlan = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
+        documents, parent = self.documents, self.manifest_bucket
+        if parent is not None:
+            documents = parent.defaults | documents
+            object.__setattr__(self, "has_quota", self.has_quota or parent.has_own_quota)
         parsed = BucketConfiguration(
-            self.name, self.canonical_id, self.documents, self.legacy_acls, self.storage_classes
+            self.name, self.canonical_id, documents, self.legacy_acls, self.storage_classes
         )
         object.__setattr__(self, "configuration", parsed)
         object.__setattr__(self, "role", self.documents.get("cell_role", ""))
@@ -94,8 +102,12 @@ class BucketView:
         """The view of a row; queries the classes, and owner and documents unless fetched."""
         owner = bucket.tenant
         quotas = (bucket.quota_bytes, bucket.quota_objects, owner.quota_bytes, owner.quota_objects)
-        [(classes, levels, closed_groups)] = statements.rows(
-            f"SELECT {REGISTERED}, {MAPPED}, {RESERVED_FOR_OTHERS.format('%s')}", owner.id
+        [(classes, levels, closed_groups, parent)] = statements.rows(
+            f"SELECT {REGISTERED}, {MAPPED}, {RESERVED_FOR_OTHERS.format('%s')},"
+            " describe_manifest_bucket(%s, %s)",
+            owner.id,
+            owner.id,
+            bucket.container_name,
         )
         return cls(
             id=bucket.id,
@@ -115,6 +127,8 @@ class BucketView:
             legacy_acls=bucket.legacy_acls,
             drive_group=owner.drive_group,
             has_quota=any(quota is not None for quota in quotas),
+            has_own_quota=any(quota is not None for quota in quotas[:2]),
+            manifest_bucket=ManifestBucket.of(parent),
             rate_limit=bucket.rate_limit,
             suspended=owner.suspended,
             storage_classes=with_built_in(classes),

@@ -11,6 +11,7 @@ from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, BUCKET_OWN
 from buckets.values import BucketView
 from objects.access.ownership import foreign_owner
 from objects.access.request import AccessRequest
+from objects.access.segment_containers import inherited_denial
 from objects.metadata.found import Found
 from objstore_core.tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
 from objstore_core.tenants.principal import SYSTEM, Caller
@@ -65,6 +66,9 @@ def evaluate(request: AccessRequest) -> Decision:
     policy = _by_bucket_policy(request, bucket, is_member, identity)
     if policy.is_explicit_deny:
         return policy
+    parent = bucket.manifest_bucket
+    if parent is not None and (denial := inherited_denial(request, parent)) is not None:
+        return denial
     is_owner = is_member
     version = request.version if request.action in _OBJECT_PERMISSIONS else None
     if version is not None and (owner := foreign_owner(bucket, version)):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from buckets.configuration.bucket import BucketConfiguration
 from buckets.configuration.tags import BucketTags
 from buckets.values import BucketView
 from objects.access.operations import EXISTING, Operation
@@ -63,6 +64,13 @@ class AccessRequest:
         else:
             return self._of_operation(key)
         return () if value is None else (value,)
+
+    def values_in(self, other: BucketConfiguration, key: str) -> Sequence[str]:
+        """`values`, for the policy of another bucket, which sees that bucket's tags."""
+        if not key.startswith(_BUCKET_TAGS):
+            return self.values(key)
+        stored = other.get(BucketTags)
+        return tag_values(stored.tags, key.partition("/")[2]) if stored else ()
 
     def _of_operation(self, key: str) -> Sequence[str]:
         name, slash, tag = key.partition("/")

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from typing import Any, Generic, TypeVar
 
 from buckets.access_levels import MAPPED, levels_from
+from buckets.manifest_bucket import ManifestBucket
 from buckets.storage_classes import REGISTERED, with_built_in
 from buckets.values import BucketView
 from objstore_core.base.db.pools import MISC, Lanes
@@ -29,7 +30,9 @@ SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canoni
        b.legacy_acls, o.drive_group, {REGISTERED},
        (SELECT jsonb_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id),
        coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL,
-       b.rate_limit, o.suspended, {MAPPED}, {RESERVED_FOR_OTHERS.format("b.tenant_id")}
+       b.rate_limit, o.suspended, {MAPPED}, {RESERVED_FOR_OTHERS.format("b.tenant_id")},
+       coalesce(b.quota_bytes, b.quota_objects) IS NOT NULL,
+       describe_manifest_bucket(b.tenant_id, b.container_name)
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
 """
@@ -130,7 +133,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
         (
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
             storage_policy, ack, object_lock, created, legacy_acls, drive_group, classes, documents,
-            has_quota, rate_limit, suspended, levels, closed_groups,
+            has_quota, rate_limit, suspended, levels, closed_groups, has_own_quota, parent,
         ) = row[2:]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
@@ -149,6 +152,8 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             legacy_acls=legacy_acls,
             drive_group=drive_group,
             has_quota=has_quota,
+            has_own_quota=has_own_quota,
+            manifest_bucket=ManifestBucket.of(parent),
             rate_limit=rate_limit,
             suspended=suspended,
             storage_classes=with_built_in(classes),

@@ -29,6 +29,7 @@ BEGIN
                AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint,
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
         INTO holds, versioning, limited
         FROM bucket b
         CROSS JOIN LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
@@ -39,6 +40,7 @@ BEGIN
                AND o.revision = (decision ->> 'owner_revision')::bigint,
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
         INTO holds, versioning, limited
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;

@@ -6,11 +6,33 @@
 -- A batch that fits as a whole is checked once; the rows of any other are checked one by one.
 -- A bound is valid for one revision of its bucket or tenant, and can be deleted at any time.
 
--- The quotas that apply to a bucket: its own and its tenant's.
+-- The quota of a bucket, which its Swift segment containers share. Their revisions are a part of its own, so
+-- that no bound outlives a change in what it counts.
+CREATE OR REPLACE FUNCTION quota_of_bucket(the_bucket uuid) RETURNS SETOF quota
+LANGUAGE plpgsql STABLE STRICT ROWS 1 AS $$
+BEGIN
+    RETURN QUERY
+    SELECT 'bucket', b.id, b.revision + (SELECT coalesce(sum(s.revision), 0)::bigint FROM segment_buckets(b.id) s),
+           b.quota_bytes, b.quota_objects
+    FROM bucket b WHERE b.id = the_bucket AND coalesce(b.quota_bytes, b.quota_objects) IS NOT NULL;
+END
+$$;
+
+-- Whether this is the segment container of a bucket with a quota; NULL without a container name.
+CREATE OR REPLACE FUNCTION shares_quota(the_tenant uuid, container text) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM quota_of_bucket(manifest_bucket(the_tenant, container)));
+END
+$$;
+
+-- The quotas that apply to a bucket: its own, its tenant's, and for a segment container that of its manifests.
 CREATE OR REPLACE FUNCTION quotas_of(the_bucket uuid) RETURNS SETOF quota LANGUAGE sql STABLE AS $$
     SELECT q.*
     FROM bucket b,
-         LATERAL (SELECT 'bucket', b.id, b.revision, b.quota_bytes, b.quota_objects
+         LATERAL (SELECT * FROM quota_of_bucket(b.id) WHERE coalesce(b.quota_bytes, b.quota_objects) IS NOT NULL
+                  UNION ALL
+                  SELECT * FROM quota_of_bucket(manifest_bucket(b.tenant_id, b.container_name))
                   UNION ALL
                   SELECT 'tenant', t.id, t.revision, t.quota_bytes, t.quota_objects
                   FROM tenant t WHERE t.id = b.tenant_id) q (scope, id, revision, bytes, objects)
@@ -27,6 +49,8 @@ BEGIN
         -- Copies of other cells' buckets count in their homes.
         ids := ARRAY(SELECT b.id FROM bucket b WHERE b.tenant_id = the_id AND NOT EXISTS (
             SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role' AND d.body <> 'fenced'));
+    ELSE
+        ids := ids || ARRAY(SELECT s.id FROM segment_buckets(the_id) s);
     END IF;
     SELECT coalesce(sum(x.bytes), 0), coalesce(sum(x.objects), 0) INTO bytes, objects
     FROM (SELECT u.bytes, u.objects FROM usage u WHERE u.bucket_id = ANY (ids)

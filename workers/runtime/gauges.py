@@ -36,14 +36,19 @@ ORDER BY u.bytes DESC LIMIT %(most)s
 QUOTAS = f"""
 WITH used AS (
     SELECT b.name, b.tenant_id, b.quota_bytes, b.quota_objects, coalesce(u.objects, 0) AS objects,
+           b.id, manifest_bucket(b.tenant_id, b.container_name) AS shares_with,
            coalesce(u.bytes, 0) + (
                SELECT coalesce(sum(p.size), 0) FROM upload x JOIN part p ON p.upload_id = x.id
                WHERE x.bucket_id = b.id AND x.state = 'open') AS bytes
     FROM bucket b JOIN tenant t ON t.id = b.tenant_id LEFT JOIN usage u ON u.bucket_id = b.id
-    WHERE coalesce(b.quota_bytes, b.quota_objects, t.quota_bytes, t.quota_objects) IS NOT NULL
+    WHERE (coalesce(b.quota_bytes, b.quota_objects, t.quota_bytes, t.quota_objects) IS NOT NULL
+           OR shares_quota(b.tenant_id, b.container_name))
       AND {IS_AT_HOME}
 ), scopes AS (
-    SELECT 'bucket' AS scope, name, bytes, objects, quota_bytes, quota_objects FROM used
+    SELECT 'bucket' AS scope, name, u.bytes + coalesce(s.bytes, 0) AS bytes,
+           u.objects + coalesce(s.objects, 0) AS objects, quota_bytes, quota_objects
+    FROM used u LEFT JOIN (SELECT shares_with, sum(bytes) AS bytes, sum(objects) AS objects
+                           FROM used GROUP BY 1) s ON s.shares_with = u.id
     UNION ALL
     SELECT 'tenant', t.name, sum(u.bytes), sum(u.objects), t.quota_bytes, t.quota_objects
     FROM used u JOIN tenant t ON t.id = u.tenant_id GROUP BY t.id

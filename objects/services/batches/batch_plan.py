@@ -18,6 +18,7 @@ from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
 from objects.services.batches import overwrites
+from objects.services.large_objects import placement
 from objects.services.large_objects.assembly import AssembledBody, LargeObject
 from objects.services.listings import history
 from objects.store import Store
@@ -112,7 +113,9 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     # A move or restore keeps a manifest, whose containers are those of its own tenant.
     is_copied = item.operation == "copy" or source.bucket.tenant_id != target.bucket.tenant_id
     # A default retention would protect the manifest, and not its segments.
-    if is_copied or target.bucket.configuration.get(DefaultRetention) is not None:
+    # So would another bucket's quota, policy or encryption.
+    is_bound = source.bucket.id != target.bucket.id and placement.has_demands(target.bucket)
+    if is_copied or is_bound or target.bucket.configuration.get(DefaultRetention) is not None:
         headers = swift_headers.without(headers, swift_headers.MANIFESTS)
     elif large is not None:
         await large.verify(store)

@@ -180,8 +180,9 @@ async def _parent(store: Store, who: Requester, tenant: UUID, container: str) ->
     if name is None:
         return None
     found = await authorization.find(store, who, name)
-    if found.bucket is not None and found.bucket.object_lock:
-        # Otherwise the right to create buckets would be enough to store undeletable data.
+    if found.bucket is not None and (found.bucket.object_lock or found.bucket.has_own_quota):
+        # Otherwise the right to create buckets would be enough to store undeletable data, or to
+        # use up the quota.
         screen(found, who, "PutObject", "")
     return found.bucket
 
@@ -190,6 +191,11 @@ def _inherit_protection(bucket: BucketView, parent: BucketView, actor: str) -> N
     """Clients create a segments container unasked, and the bytes of large objects go there."""
     if (encryption := parent.configuration.get(BucketEncryption)) is not None:
         control.put_document(bucket.id, encryption.KIND, encryption.dumps(), actor=actor)
+    if (parent.storage_policy, parent.ack) != (bucket.storage_policy, bucket.ack):
+        is_own = parent.storage_policy != bucket.storage_policy
+        is_own = is_own and not parent.is_closed(parent.storage_policy)
+        wanted = parent.storage_policy if is_own else None
+        control.set_durability(bucket.id, storage_policy=wanted, ack=parent.ack, actor=actor)
     if parent.versioning == ENABLED:
         control.set_versioning(bucket.id, ENABLED, actor=actor)
     if parent.object_lock:

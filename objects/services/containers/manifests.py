@@ -21,7 +21,7 @@ from objects.encryption import data_keys
 from objects.metadata.found import VersionView
 from objects.services.containers.containers import bucket_name
 from objects.services.containers.updates import has_expired
-from objects.services.large_objects import locks, segments
+from objects.services.large_objects import locks, placement, segments
 from objects.services.large_objects.segments import Segment
 from objects.services.versions import read, write
 from objects.store import Store
@@ -103,8 +103,9 @@ async def put_static(
     if problems := [one for one in results if isinstance(one, tuple)]:
         raise InvalidSegments(problems=problems)
     checked = [one for one in results if isinstance(one, _Checked)]
-    await locks.check_new_static(store, found.bucket, [one.segment for one in checked])
-    document = msgspec.json.encode([one.segment for one in checked])
+    listed = [one.segment for one in checked]
+    await placement.check(store, found.bucket, (one.place[0] for one in listed if one.name))
+    document = msgspec.json.encode(listed)
     summary = StaticSummary(
         sum(len(one.segment.part) for one in checked),
         segments.etag_of(
@@ -117,6 +118,7 @@ async def put_static(
         raise BadDigest("The ETag is not the MD5 of the segments' ETags.")
     if summary.size > MAX_OBJECT_BYTES or len(document) > segments.MAX_MANIFEST_BYTES:
         raise InvalidArgument("A large object holds at most 50 TiB, and its manifest 8 MiB.")
+    await locks.check_new_static(store, found.bucket, listed, who)
     draft = replace(draft, headers={**draft.headers, swift_headers.STATIC: summary.dumps()})
     return await write.put(store, who, bucket, key, Whole(document), draft)
 
@@ -132,6 +134,7 @@ async def check_dynamic(
     target = await authorization.find(store, who, bucket)
     screen(target, who, "PutObject", key)
     assert target.bucket is not None
+    await placement.check(store, target.bucket, [container])
     await locks.check_new_dynamic(store, target.bucket, header)
     try:
         name = await bucket_name(store, who, tenant, container)

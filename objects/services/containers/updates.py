@@ -62,7 +62,7 @@ async def replace_metadata(
             raise NoSuchKey(key=key)
         await authorization.count_against_bucket(store, who, found)
         if swift_headers.STATIC in version.headers and draft.lock.mode is None:
-            await locks.check_rewritten(store, found)
+            await locks.check_rewritten(store, found, who)
         planned = PlannedCopy(store, found, found, key, draft)
         planned.row.body["owner_id"] = version.extra.get("owner_id")
         async with planned.staged(store):

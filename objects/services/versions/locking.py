@@ -49,7 +49,7 @@ async def set_retention(
     """Replace the retention; a lock without a mode removes it. Returns the version as it was."""
     parameters = Parameters(version_id=version_id, lock=lock, bypass_governance=bypass_governance)
     selected = await _authorize(store, who, "PutObjectRetention", bucket, key, parameters)
-    await locks.check_new_lock(store, selected, lock)
+    await locks.check_new_lock(store, selected, lock, who)
     found, changed = selected.found, {"lock_mode": lock.mode, "lock_until": lock.until}
     await amend(store, found, key, changed, bypass_governance=bypass_governance)
     if bypass_governance:  # backup programs extend millions of retentions; the feed has those
@@ -64,7 +64,7 @@ async def set_legal_hold(
     """Place or remove a legal hold. Returns the version as it was."""
     parameters = Parameters(version_id=version_id, lock=Lock(hold=on))
     selected = await _authorize(store, who, "PutObjectLegalHold", bucket, key, parameters)
-    await locks.check_new_lock(store, selected, Lock(hold=on))
+    await locks.check_new_lock(store, selected, Lock(hold=on), who)
     await amend(store, selected.found, key, {"lock_hold": on})
     await _audit(store, selected.found, key, "object.legal_hold", on=on)
     return selected

@@ -63,7 +63,7 @@ async def put(store: Store, who: Requester, bucket: str, key: str, wanted: Metad
         if _editable(version) == wanted:
             return wanted
         if swift_headers.STATIC in version.headers and draft.lock.mode is None:
-            await locks.check_rewritten(store, selected.found)
+            await locks.check_rewritten(store, selected.found, who)
         planned = PlannedCopy(store, selected.found, target, key, draft)
         planned.row.body["owner_id"] = version.extra.get("owner_id")
         planned.row.conditions = {

@@ -100,16 +100,18 @@ def test_a_manifest_is_locked_only_after_its_segments(api, s3, versioned, segmen
     enable_lock(s3, versioned, segments)
     for kind in ("static", "dynamic"):
         put_manifest(api, kind, f"/{versioned}/{kind}", segments)
-    for number in (0, 1):
-        with refused("InvalidRequest"):
-            lock(versioned, "static")
-        lock(segments, f"big/{number}")
-    lock(versioned, "static")
+    deny(api, segments, ["s3:PutObjectRetention", "s3:PutObjectLegalHold"], "big/1")
+    with refused("InvalidRequest"):
+        lock(versioned, "static")
+    assert {(one.lock_mode, one.lock_hold) for one in versions(segments)} == {(None, False)}
+    s3.delete_bucket_policy(Bucket=segments)
+    for days in (2, 3):
+        lock(versioned, "static", days)
     with refused("InvalidRequest"):
         lock(versioned, "dynamic")
-    if what == "retention":
-        with refused("InvalidRequest"):
-            lock(versioned, "static", days=3)
+    locks = ("lock_mode", "lock_until", "lock_hold")
+    manifest = versions(versioned).values_list(*locks).get(key="static")
+    assert list(versions(segments).values_list(*locks)) == [manifest] * 2
 
     api.swift("DELETE", f"/{segments}/big/0", expect=204)
     api.swift("PUT", f"/{segments}/big/1", b"other", expect=201)
