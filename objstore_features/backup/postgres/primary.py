@@ -202,7 +202,7 @@ def _streaming_error(connection: psycopg.Connection[Any], command: str) -> str |
         length, message = server.get_copy_data(1)
         if length < 0:
             result = server.get_result()
-        elif message[:1] == b"w" or clock.monotonic() > until:
+        elif bytes(message[:1]) == b"w" or clock.monotonic() > until:
             return None
         elif length == 0 and poller.poll(1000):
             server.consume_input()
