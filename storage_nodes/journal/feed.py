@@ -22,7 +22,7 @@ from objstore_core.base.errors import InvalidArgument, NoSuchEntity, ResyncRequi
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements, trail
 from objstore_core.jobs.models import FeedCursor
-from storage_nodes.journal import changes, registry
+from storage_nodes.journal import changes, registry, timelines
 from storage_nodes.journal.format import Place
 
 log = logging.getLogger("journal.feed")
@@ -166,6 +166,19 @@ def remove(name: str, actor: str) -> None:
 def expire_all() -> None:
     """Invalidate every cursor: positions mean nothing in a new lineage of the database."""
     _expire(FeedCursor.objects.all(), "The database was restored or failed over.")
+
+
+def next_lineage(lineage: UUID, origin: str, *, files_ahead: int) -> UUID:
+    """The id of the lineage that follows one. Cursors expire if commits may have been lost.
+
+    `files_ahead` counts the journal files that the database has no record of. One may be that of
+    a writer that was stopped before it could record it.
+    """
+    if files_ahead <= 1 and timelines.is_lossless_since(origin, statements.rows):
+        # The cursors that clients hold name the lineage by its first four bytes.
+        return UUID(bytes=lineage.bytes[:4] + uuid4().bytes[4:])
+    expire_all()
+    return uuid4()
 
 
 def expire_lagging() -> None:

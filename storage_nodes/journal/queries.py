@@ -166,11 +166,12 @@ def state(tend_s: float) -> State | None:
 def begin_lineage(known: State | None, number: int) -> None:
     """A new history, whose files are numbered above `number`; of rival beginners one wins."""
     statements.changed(DROP_FOREIGN)
+    lineage = uuid4()
     if known is not None:
-        feed.expire_all()
+        lineage = feed.next_lineage(known.lineage, known.origin, files_ahead=number - known.number)
     statements.changed(RETIRE_FOREIGN)
     statements.changed(
-        BEGIN, lineage=uuid4(), number=number, known=known.lineage if known else UUID(int=0)
+        BEGIN, lineage=lineage, number=number, known=known.lineage if known else UUID(int=0)
     )
 
 
