@@ -20,23 +20,30 @@ from msgspec.structs import replace
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.observability import metrics
-from objstore_site.failover import certificates, etcd, guards, overview
+from objstore_site.failover import certificates, etcd, guards, members, overview, shared_config
 from objstore_site.failover.coordinator import Coordinator, Situation
 from objstore_site.failover.database import DatabaseState, LocalDatabase
 from objstore_site.failover.etcd import Entry, Etcd, EtcdError
+from objstore_site.failover.fencing import Fence
 from objstore_site.failover.peers import Peers
 from objstore_site.failover.positions import PositionTracker
+from objstore_site.failover.probes import Prober
+from objstore_site.failover.recloning import Observation, Recloner
 from objstore_site.failover.relay import RedisRelay
-from objstore_site.failover.reports import Report, View, view_file
+from objstore_site.failover.reports import Report, View, health_of, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site, replace_quickly
+from objstore_site.failover.witness import Witness
 from objstore_site.hosts import membership
+from objstore_site.local import startup_progress
+from objstore_site.local.servers import max_connections
 from storage_nodes.node import keyfile, tls
 
 log = logging.getLogger("objstore_site.ha.agent")
 
 _EVERY_S, _WITHOUT_PRIMARY_EVERY_S = 1.0, 0.3
 _LISTEN_FIRST_S = 6.0
+_PROBE_EVERY_S = 3.0
 _FAILURES = (EtcdError, aiohttp.ClientError, TimeoutError, OSError)
 
 
@@ -48,9 +55,12 @@ class Agent:
         self.relay = RedisRelay(site.membership.cluster_password, self._redis_context)
         self._etcd = Etcd(session)
         self._database = LocalDatabase(site.postgres_sockets)
-        patroni = guards.Patroni(session, profile.address)
+        self._patroni = patroni = guards.Patroni(session, profile.address)
         self._coordinator = Coordinator(self._etcd, patroni.configure)
-        self._fence, self._recloner = guards.Fence(site, patroni), guards.Recloner(patroni)
+        self._fence = Fence(site, Etcd(session), patroni)
+        self._recloner = Recloner(site, self._etcd)
+        self._prober, self._witness = Prober(profile.name, session), Witness(site)
+        self._recovery: startup_progress.Progress | None = None
         self._state = DatabaseState()
         self.positions = PositionTracker(site)
         # What etcd held at the last look; None without a quorum.
@@ -59,6 +69,7 @@ class Agent:
         self._started_at = monotonic()
         self._last_failure = ""
         self._changing = asyncio.Lock()
+        self._has_been_member = asyncio.Event()
 
     @property
     def host(self) -> Host:
@@ -74,6 +85,7 @@ class Agent:
 
     def report(self) -> Report:
         state = self._state
+        activity = f"{self._recovery.text}." if self._recovery else self._recloner.activity
         return Report(
             profile=self.profile,
             roster=self.roster,
@@ -91,6 +103,8 @@ class Agent:
             current_at=self.site.recorded_time("current"),
             wal_timeline=self.positions.position[0],
             wal_lsn=self.positions.position[1],
+            health=self._prober.health(self.roster, self.peers.fresh(), activity),
+            is_cloning=self._recloner.is_cloning,
         )
 
     def adopt(self, roster: Roster) -> None:
@@ -112,6 +126,24 @@ class Agent:
             except _FAILURES as error:
                 self._log_failure(error)
             await asyncio.sleep(_EVERY_S if primary else _WITHOUT_PRIMARY_EVERY_S)
+
+    async def keep_members_safe(self) -> None:
+        """Fence and probe until cancelled, from the time that this host is a member."""
+        await self._has_been_member.wait()
+        await asyncio.gather(self._keep_fencing(), self._keep_probing())
+
+    async def _keep_fencing(self) -> None:
+        """Apart from `watch`, whose rounds take long when hosts are silent."""
+        while True:
+            started = monotonic()
+            if self.roster.is_ha and self.host.is_member:
+                await self._fence.check(self.roster, self._reports())
+            await asyncio.sleep(max(0.1, started + _EVERY_S - monotonic()))
+
+    async def _keep_probing(self) -> None:
+        while True:
+            passed = await self._prober.probe(self.roster, self.peers.fresh())
+            await asyncio.sleep(_PROBE_EVERY_S if passed else _EVERY_S)
 
     async def follow_redis(self) -> None:
         """Run until cancelled."""
@@ -142,8 +174,12 @@ class Agent:
 
     async def _look(self) -> Report | None:
         is_member = self.host.is_member and not self.roster.recovering
+        if is_member and self.roster.is_ha:
+            self._has_been_member.set()
         self._state = await self._database.state() if is_member else DatabaseState()
         await self.positions.update(self._state, self.roster.epoch)
+        is_starting = is_member and not self._state.received_lsn
+        self._recovery = startup_progress.observe(self.site.home.database) if is_starting else None
         async with self._changing:
             await self._read_etcd()
         await self._suspect_leader()
@@ -158,14 +194,40 @@ class Agent:
 
     async def _act(self, primary: Report | None) -> None:
         if self.roster.is_ha and self.host.is_member:
-            await self._fence.check(self.roster, self._state, self._leader)
-            await self._recloner.check(self._state, primary)
             if self._dead_leader and self._keys and etcd.LEADER in self._keys:
                 leader = self._keys[etcd.LEADER]
                 await guards.release_dead_leader(self._etcd, leader, self.roster, self._reports())
+            await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
                 await self._coordinate()
+                await self._update_defaults()
+
+    def _observation(self, primary: Report | None) -> Observation:
+        is_silent = not self._state.received_lsn
+        data = self.site.home.database
+        return Observation(
+            state=self._state,
+            own=self.report(),
+            primary=primary,
+            reports=self._reports(),
+            turn=(self._keys or {}).get(etcd.CLONING),
+            work=(self._recovery, startup_progress.copying_work(data)) if is_silent else None,
+        )
+
+    async def _update_defaults(self) -> None:
+        keys = self._keys or {}
+        if etcd.PATRONI_CONFIG not in keys or self._is_failover_paused:
+            return
+        wanted = members.cluster_wide(max_connections(self.site.config))
+        record = keys.get(etcd.DEFAULTS, Entry(b"{}", 0))
+        if (applied := json.loads(record.value)) == wanted:
+            return
+        current = json.loads(keys[etcd.PATRONI_CONFIG].value)
+        if patch := shared_config.changes(current, applied, wanted):
+            await self._patroni.configure(patch)
+            log.info("Updated Patroni's cluster-wide configuration: %s", patch)
+        await self._etcd.swap(etcd.DEFAULTS, record.revision, json.dumps(wanted).encode())
 
     async def _coordinate(self) -> None:
         keys = self._keys or {}
@@ -199,7 +261,14 @@ class Agent:
         voters = self.site.located(self.roster).voters
         self._etcd.use([one.address for one in sorted(voters, key=lambda one: one != self.host)])
         try:
-            keys = await self._etcd.read(etcd.LEADER, etcd.PATRONI_CONFIG, etcd.SYNC, etcd.ROSTER)
+            keys = await self._etcd.read(
+                etcd.LEADER,
+                etcd.PATRONI_CONFIG,
+                etcd.SYNC,
+                etcd.ROSTER,
+                etcd.CLONING,
+                etcd.DEFAULTS,
+            )
             if etcd.ROSTER in keys:
                 stored = msgspec.json.decode(keys[etcd.ROSTER].value, type=Roster)
                 self.adopt(stored)
@@ -214,7 +283,13 @@ class Agent:
     async def _suspect_leader(self) -> None:
         leader, verdict = self.roster.find(self._leader), 0
         is_missing = self._leader not in self._reports() and not self._state.is_streaming
-        if leader and is_missing and self._keys:
+        saw_exit = False
+        if self._keys is not None or not self.host.is_member:
+            is_other = leader is not None and leader != self.host and not self.roster.anchor
+            saw_exit = await self._witness.saw_exit(
+                leader.address if leader and is_other else "", may_connect=self._state.is_streaming
+            )
+        if leader and is_missing and saw_exit and self._keys:
             revision = self._keys[etcd.LEADER].revision
             verdict = revision if await guards.refuses_everything(leader) else 0
         self._dead_leader = verdict
@@ -258,6 +333,8 @@ class Agent:
             redis=self.relay.target.name if self.relay.target else "",
             standbys=tuple(one for one in standbys if self.roster.find(one.name)),
             is_failover_paused=any(report.is_failover_paused for report in reports.values()),
+            health=health_of(reports),
+            wants_stop_for_clone=self._recloner.wants_stop,
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:

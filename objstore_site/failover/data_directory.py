@@ -15,13 +15,16 @@ from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
+from objstore_site.failover import clones
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
-from objstore_site.local import privileges, wal
+from objstore_site.local import database_path, privileges, wal
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from storage_nodes.journal.timelines import RECOVERY_MARK
 
 _REPLACING = "replacing"
+_LAST_TIMELINE = 0xFFFFFFFF
 
 
 def epoch(site: Site) -> int | None:
@@ -43,14 +46,24 @@ def has_database(site: Site) -> bool:
 
 def set_aside(site: Site, name: Path | None = None) -> Path | None:
     """Rename the data directory, if it holds anything, and return its new name."""
+    _settle(site)
     data = site.home.database
     if not data.is_dir():
         return None
     if not any(data.iterdir()):
-        with suppress(OSError):  # it may be a mount point
+        with suppress(OSError):
             data.rmdir()
         return None
     return data.rename(name or _dated(data))
+
+
+def _settle(site: Site) -> None:
+    """Before the data directory is renamed. A copy that a clone has replaced is kept too."""
+    database_path.make_renamable(site.home.database_entry)
+    clones.finish_swap(site)
+    clones.discard_unused(site)
+    if clones.replaced(site).exists():
+        clones.replaced(site).rename(_dated(site.home.database))
 
 
 def _dated(data: Path) -> Path:
@@ -86,6 +99,7 @@ def replace_database(site: Site, fill: Callable[[], None]) -> Path | None:
 
     A failure puts the former one back. After a kill, `undo_replacement` does.
     """
+    _settle(site)
     data = site.home.database
     former = _dated(data) if data.is_dir() and any(data.iterdir()) else None
     site.directory.mkdir(mode=0o711, exist_ok=True)
@@ -136,6 +150,11 @@ def discard(site: Site) -> None:
 
 def carry_over(site: Site, from_epoch: int) -> None:
     """Keep this host's copy of the database in the next epoch, where Patroni promotes it."""
+    if has_database(site):
+        # Commits may have been lost, even if this copy ends at a clean shutdown.
+        mark = site.home.database / RECOVERY_MARK
+        timeline = wal.position(site.home.database)[0] or _LAST_TIMELINE
+        replace_durably(mark, f"{timeline}\n", like=(site.home.database / "PG_VERSION").stat())
     if epoch(site) == from_epoch:
         # Patroni's copy of the cluster-wide settings would have commits wait for lost standbys.
         (site.home.database / "patroni.dynamic.json").unlink(missing_ok=True)
@@ -144,6 +163,9 @@ def carry_over(site: Site, from_epoch: int) -> None:
 
 def prepare(site: Site, roster: Roster) -> None:
     """Before etcd and Patroni start. The anchor brings its database; others are cloned from it."""
+    database_path.refuse_broken_link(site.home.database_entry, may_create=True)
+    database_path.finish_move(site.home.database_entry)
+    clones.finish_swap(site)
     undo_replacement(site)
     is_anchor = roster.anchor == site.name
     # A roster has no revision until its database has run for the first time.

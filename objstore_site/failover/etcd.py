@@ -18,6 +18,8 @@ LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"
 SYNC = f"{PREFIX}sync"
 # Outside Patroni's own prefix, whose changes wake it.
 ROSTER = "/objstore/roster"
+# The member whose turn it is to be cloned again, and the defaults last given to Patroni.
+CLONING, DEFAULTS = "/objstore/cloning", "/objstore/defaults"
 _TIMEOUT = aiohttp.ClientTimeout(total=1.5)
 
 
@@ -29,6 +31,15 @@ class EtcdError(Exception):
 class Entry:
     value: bytes
     revision: int
+    lease: int = 0
+
+
+@dataclass(frozen=True)
+class Status:
+    """What one server says about itself."""
+
+    version: str
+    alarms: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -58,7 +69,9 @@ class Etcd:
         answer = await self._call("kv/txn", {"success": ranges})
         return {
             b64decode(pair["key"]).decode(): Entry(
-                b64decode(pair.get("value", "")), int(pair["mod_revision"])
+                b64decode(pair.get("value", "")),
+                int(pair["mod_revision"]),
+                int(pair.get("lease", 0)),
             )
             for response in answer["responses"]
             for pair in response["response_range"].get("kvs", ())
@@ -75,6 +88,15 @@ class Etcd:
         unchanged = {"key": name, "target": "MOD", "mod_revision": revision}
         answer = await self._call("kv/txn", {"compare": [unchanged], "success": [change]})
         return bool(answer.get("succeeded"))
+
+    async def lease_left_s(self, lease: int) -> int:
+        """Rounded down; 0 if it has expired."""
+        return max(0, int((await self._call("lease/timetolive", {"ID": lease})).get("TTL", 0)))
+
+    async def status(self) -> Status:
+        answer = await self._call("maintenance/status", {})
+        alarms = (error for error in answer.get("errors", ()) if "alarm" in error)
+        return Status(answer.get("version", ""), tuple(alarms))
 
     async def members(self) -> list[Member]:
         return [_member(one) for one in (await self._call("cluster/member/list", {}))["members"]]

@@ -142,7 +142,7 @@ def patroni_config(site: Site, roster: Roster, max_connections: int) -> dict[str
         "tags": {"nofailover": not roster.may_lead(host), "nosync": not roster.may_lead(host)},
     }
     if roster.anchor == site.name:
-        config["bootstrap"] = {"dcs": _cluster_wide(max_connections)}
+        config["bootstrap"] = {"dcs": cluster_wide(max_connections)}
     return config
 
 
@@ -174,11 +174,14 @@ def _postgresql(site: Site, roster: Roster, pem: str) -> dict[str, Any]:
             f"{network} replication {USER} all scram-sha-256",
         ],
         "basebackup": {"checkpoint": "fast"},
-        "remove_data_directory_on_rewind_failure": True,
+        # Patroni would delete the only copy here before it has another. The agent clones instead.
+        "remove_data_directory_on_rewind_failure": False,
+        "remove_data_directory_on_diverged_timelines": False,
     }
 
 
-def _cluster_wide(max_connections: int) -> dict[str, Any]:
+def cluster_wide(max_connections: int) -> dict[str, Any]:
+    """The defaults of Patroni's dynamic configuration."""
     parameters = {name: TUNING[name] for name in _SHARED_PARAMETERS}
     return {
         # The shortest lease that Patroni allows. It bounds the failover after a cut.

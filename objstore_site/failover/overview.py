@@ -9,11 +9,12 @@ from objstore_core.base import clock
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
 from objstore_core.base.observability import metrics
-from objstore_site.failover.reports import Report, View, read_view
+from objstore_site.failover.reports import Health, Report, View, health_of, read_view
 from objstore_site.failover.roster import Host, Roster
 from objstore_site.failover.site import Site
+from objstore_site.failover.tested_members import TestedHost, TestedMembers
 from objstore_site.local.home import Home
-from storage_nodes.cluster.members import Database, HostState, Members, Mode
+from storage_nodes.cluster.members import Database, Members, Mode
 
 
 def current(config: Config | None = None) -> Members:
@@ -37,6 +38,7 @@ def from_reports(site: Site, roster: Roster, reports: dict[str, Report], primary
         redis="",
         standbys=reports[primary].standbys if primary else (),
         is_failover_paused=any(report.is_failover_paused for report in reports.values()),
+        health=health_of(reports),
     )
     return replace(_members(view), is_agent_silent=True, has_own_redis=site.has_own_redis)
 
@@ -64,7 +66,7 @@ def _is_embedded(config: Config) -> bool:
 
 def _members(view: View) -> Members:
     roster = view.roster
-    return Members(
+    return TestedMembers(
         mode=Mode.HA if roster.is_ha else Mode.NO_HA,
         hosts=tuple(_host(view, host) for host in roster.hosts),
         primary=view.primary,
@@ -74,7 +76,7 @@ def _members(view: View) -> Members:
     )
 
 
-def _host(view: View, host: Host) -> HostState:
+def _host(view: View, host: Host) -> TestedHost:
     is_heard = host.name in view.up
     standby = next((one for one in view.standbys if one.name == host.name and is_heard), None)
     if host.name == view.primary:
@@ -87,7 +89,10 @@ def _host(view: View, host: Host) -> HostState:
         database = Database.SYNCHRONOUS if standby.is_synchronous else Database.ASYNCHRONOUS
     # Without high availability, a host may run an earlier release, which has no agent.
     silence_means_down = view.roster.is_ha and bool(view.up)
-    return HostState(
+    health = view.health.get(host.name, Health())
+    # A member knows best what is wrong with it.
+    faults = (one.faults.get(host.name) for one in (health, *view.health.values()))
+    return TestedHost(
         name=host.name,
         address=host.address,
         zone=host.profile.zone,
@@ -99,4 +104,9 @@ def _host(view: View, host: Host) -> HostState:
         lag_bytes=standby.lag_bytes if standby else None,
         lag_s=standby.lag_s if standby else None,
         obstacle=host.profile.obstacle,
+        fault=next(filter(None, faults), ""),
+        activity=health.activity,
+        etcd_version=health.etcd_version,
+        postgres_version=health.postgres_version,
+        needs_restart=health.needs_restart,
     )

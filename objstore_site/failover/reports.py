@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 
 import msgspec
@@ -22,6 +23,19 @@ class Standby(msgspec.Struct, frozen=True, kw_only=True):
     is_synchronous: bool
     lag_bytes: int
     lag_s: float
+
+
+class Health(msgspec.Struct, frozen=True, kw_only=True):
+    """What a host's probes have found."""
+
+    # By the name of a member, this one included: the first test of it that fails.
+    faults: dict[str, str] = {}
+    # What this host's database is doing, or waiting for, while it does not stream.
+    activity: str = ""
+    etcd_version: str = ""
+    postgres_version: str = ""
+    # Whether PostgreSQL must be restarted for a changed setting.
+    needs_restart: bool = False
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,6 +64,10 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # Both are 0 if it has none, or runs a release that does not say.
     wal_timeline: int = 0
     wal_lsn: int = 0
+    # None from a release that makes no probes.
+    health: Health | None = None
+    # Whether it is this host's turn to be cloned again.
+    is_cloning: bool = False
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,6 +82,14 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     redis: str
     standbys: tuple[Standby, ...]
     is_failover_paused: bool = False
+    # By the name of the host that made the probes.
+    health: dict[str, Health] = {}
+    # Whether the runner should stop this standby for the sake of its clone.
+    wants_stop_for_clone: bool = False
+
+
+def health_of(reports: Mapping[str, Report]) -> dict[str, Health]:
+    return {name: report.health for name, report in reports.items() if report.health is not None}
 
 
 def agent_url(profile: Profile) -> str:

@@ -15,13 +15,13 @@ import yaml
 
 from objstore_core.base.config import Config, environment
 from objstore_core.base.io.files import replace_durably
-from objstore_site.failover import certificates, data_directory, members
+from objstore_site.failover import certificates, clones, data_directory, members
 from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
 from objstore_site.failover.roster import Role, Roster
 from objstore_site.failover.site import Site, replace_quickly
 from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
-from objstore_site.local import privileges, programs
+from objstore_site.local import database_path, privileges, programs
 from objstore_site.local.child import Child
 from objstore_site.local.complaint import Complaint, RestartNeeded
 from objstore_site.local.interpreter import Interpreter
@@ -155,6 +155,9 @@ class ClusterServers:
                 return ""
         down = [host for host in view.roster.members if host.name not in view.up]
         names = ", ".join(f"{host.name} ({host.address})" for host in down)
+        busy = [f"{name}: {one.activity}" for name, one in view.health.items() if one.activity]
+        if busy and not self._failure():
+            return f"a primary database. {' '.join(busy)}"
         return self._failure() or f"a primary database{f'; no answer from {names}' if down else ''}"
 
     def _failure(self) -> str:
@@ -194,6 +197,8 @@ class ClusterServers:
             return []
         if not self._patroni_text:
             self._take_over(roster)
+        elif view.wants_stop_for_clone:
+            self._make_way_for_clone()
         self._follow_etcd(roster)
         self._follow_patroni(view)
         return self._follow_redis(roster)
@@ -219,6 +224,15 @@ class ClusterServers:
             self._plain.stop()
             self._plain = None
         data_directory.prepare(self.site, roster)
+
+    def _make_way_for_clone(self) -> None:
+        site = self.site
+        if clones.needs_move(site):
+            self._stop_database()
+            database_path.make_renamable(site.home.database_entry)
+        elif clones.verified(site).exists():
+            self._stop_database()
+            clones.swap_in(site)
 
     def _follow_etcd(self, roster: Roster) -> None:
         host, data = self.site.own_entry(roster), self.site.etcd_data(roster)

@@ -25,6 +25,7 @@ from objstore_site.failover import roster as rosters
 from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, network
 from objstore_site.hosts.membership import Membership
+from objstore_site.local.database_path import has_files
 from objstore_site.local.drives import remember_drives, validate_drives
 from objstore_site.local.home import Home
 from storage_nodes.node import invitations, tls
@@ -119,7 +120,7 @@ def join(
     home, files, known = Home(config.home), _key_files(config), membership.read(config.home)
     is_interrupted = known is not None and known.node and not files["node"].exists()
     if not is_interrupted and (
-        known or any(one.exists() for one in (home.database, files["node"], files["master"]))
+        known or has_files(home.database) or files["node"].exists() or files["master"].exists()
     ):
         raise ConfigurationError(f"{config.home} already belongs to a store. Use an empty --home.")
     paths, zone = validate_drives(config.home, drives), _zone(zone)

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore_core.base.config import Nodes
+from objstore_site.local import database_path
 from objstore_site.local.complaint import Complaint
 
 # Starting needs room for a database, its log and a few drives' first files.
@@ -45,6 +46,11 @@ class Home:
     @property
     def database(self) -> Path:
         """The embedded PostgreSQL's data."""
+        return database_path.locate(self.database_entry)
+
+    @property
+    def database_entry(self) -> Path:
+        """The data directory, a link to it, or a mount point that holds it."""
         return self.path / "postgresql"
 
     @property

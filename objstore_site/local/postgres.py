@@ -14,7 +14,11 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from time import monotonic
 from urllib.parse import quote
 
 import psutil
@@ -23,11 +27,12 @@ from psycopg import sql
 
 from objstore_core.base.io.files import replace_durably
 from objstore_site.hosts.membership import Membership
-from objstore_site.local import privileges, programs
+from objstore_site.local import privileges, programs, startup_progress
 from objstore_site.local.home import LONGEST_SOCKET_DIRECTORY
-from objstore_site.local.waiting import wait_until
+from objstore_site.local.waiting import NotInTime, wait_until
 
 USER = "objstore"
+REPORT_EVERY_S = 10.0
 _CLUSTER_HBA = f"""\
 local all all trust
 local replication all trust
@@ -99,6 +104,8 @@ class EmbeddedPostgres:
         self._pem = pem
         self._is_private = is_private
         self.settings = {**TUNING, **(settings or {})}
+        # Told now and then how far a long recovery has got.
+        self.on_progress: Callable[[str], None] = _to_stderr
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
 
     def url(self, database: str = "objstore") -> str:
@@ -109,7 +116,8 @@ class EmbeddedPostgres:
         """Make the data directory where there is none, start or adopt the server, wait till it
         answers.
 
-        A predecessor that is still going down is waited for.
+        A predecessor that is still going down is waited for. So is a crash recovery: `timeout_s`
+        limits only the time without progress.
         """
         account = privileges.server_account()
         self._prepare(account)
@@ -121,7 +129,7 @@ class EmbeddedPostgres:
                 self.process = self.postmaster() or self._launch(account)
             return self._answers()
 
-        wait_until(answers, what="PostgreSQL to start", timeout_s=timeout_s)
+        self._wait_while_progressing(answers, timeout_s)
         if self.shared is not None:
             with psycopg.connect(self.url("postgres"), autocommit=True) as connection:
                 hashed = connection.pgconn.encrypt_password(
@@ -158,6 +166,21 @@ class EmbeddedPostgres:
             server.wait(timeout_s)
         except psutil.NoSuchProcess:
             pass
+
+    def _wait_while_progressing(self, is_done: Callable[[], bool], timeout_s: float) -> None:
+        last, advanced_at, reported_at = None, monotonic(), monotonic()
+        while True:
+            with suppress(NotInTime):
+                return wait_until(is_done, what="", timeout_s=min(timeout_s, 1))
+            progress = startup_progress.observe(self.data)
+            if progress is not None and progress != last:
+                last, advanced_at = progress, monotonic()
+            if monotonic() - advanced_at > timeout_s:
+                stalled = f"; no progress since: {last.text}" if last else ""
+                raise NotInTime(f"waited {timeout_s:.0f} s for PostgreSQL to start{stalled}")
+            if progress is not None and monotonic() - reported_at >= REPORT_EVERY_S:
+                reported_at = monotonic()
+                self.on_progress(progress.text)
 
     def _prepare(self, account: privileges.Account | None) -> None:
         self.sockets.mkdir(parents=True, exist_ok=True)
@@ -267,6 +290,10 @@ def create_database(url: str, name: str, *, template: str = "template0") -> None
         known = connection.execute("select 1 from pg_database where datname = %s", [name])
         if known.fetchone() is None:
             connection.execute(f'create database "{name}" template "{template}"')  # type: ignore[call-overload]  # an identifier of ours
+
+
+def _to_stderr(text: str) -> None:
+    sys.stderr.write(f"{text}.\n")
 
 
 def _environment() -> dict[str, str]:

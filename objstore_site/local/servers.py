@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from objstore_core.base.config import Config
 from objstore_site.hosts import membership
-from objstore_site.local import programs
+from objstore_site.local import database_path, programs
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import (
     EmbeddedPostgres,
@@ -46,6 +46,9 @@ class LocalServers:
     @classmethod
     def of(cls, config: Config, home: Home) -> LocalServers:
         """What this configuration asks for."""
+        if not config.database.url:
+            database_path.refuse_broken_link(home.database_entry)
+            database_path.finish_move(home.database_entry)
         sockets = home.sockets()
         host = membership.read(home.path)
         pem = ""

@@ -116,7 +116,8 @@ class Cluster:
                         if one.is_streaming and one.is_synchronous == is_synchronous
                     ]
                     anchored = bool(view.roster.anchor) != is_synchronous
-                    if voters and anchored and len(ready) == members - 1:
+                    faults = any(health.faults for health in view.health.values())
+                    if voters and anchored and len(ready) == members - 1 and not faults:
                         return host
             return None
 

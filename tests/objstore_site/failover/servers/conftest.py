@@ -12,6 +12,7 @@ from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
 from objstore_site.local.postgres import EmbeddedPostgres
 from tests.support.hosts import loopback_network
+from tests.support.postgres_servers import execute
 
 
 @pytest.fixture
@@ -44,3 +45,12 @@ def server(site):
     made.start()
     yield made
     made.stop()
+
+
+@pytest.fixture
+def primary(server):
+    """Like a member's, it takes connections to every database from the network."""
+    with (server.data / "cluster_hba.conf").open("a") as rules:
+        rules.write("host all objstore all scram-sha-256\n")
+    execute(server, "SELECT pg_reload_conf()")
+    return server

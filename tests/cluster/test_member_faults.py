@@ -1,0 +1,143 @@
+"""Faults of single servers on the members: status tells the truth, and no copy is destroyed."""
+
+import json
+import re
+import signal
+
+import psutil
+import psycopg
+import pytest
+
+from tests.support.hosts import cluster_of_hosts
+from tests.support.local_store import wait_for
+
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1500)]
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """The second host keeps its database behind a link."""
+    with cluster_of_hosts() as made:
+        first, second = made.found(), made.new_host()
+        second.home.mkdir()
+        (second.root / "ssd").mkdir()
+        (second.home / "postgresql").symlink_to(second.root / "ssd")
+        made.join(second, wait=False)
+        made.join(wait=False)
+        for host in made.hosts:
+            host.wait_until_ready()
+        made.settled()
+        made.client(first).create_bucket(Bucket="kept")
+        made.client(first).put_object(Bucket="kept", Key="before", Body=b"before")
+        yield made
+
+
+def server(host, name):
+    return psutil.Process(int((host.home / "run" / f"{name}.pid").read_text()))
+
+
+def sql(host, *statements):
+    sockets = str(host.home / "run" / "postgresql")
+    with psycopg.connect(host=sockets, user="objstore", dbname="objstore", autocommit=True) as db:
+        for statement in statements:
+            cursor = db.execute(statement)
+        return cursor.fetchall() if cursor.description else None
+
+
+def wait_for_status(cluster, host, fails_over, text=""):
+    def says():
+        found = host.manage_json("cluster", "members")
+        return found["database_fails_over"] is fails_over and text in json.dumps(found)
+
+    wait_for(says, f"the status to say {text or fails_over}", tail=cluster.log_tail)
+
+
+def test_no_failover_is_promised_while_a_standbys_etcd_or_patroni_hangs(cluster):
+    primary = cluster.settled()
+    standby = next(host for host in cluster.hosts if host is not primary)
+    for name, text in (("etcd", "The etcd on"), ("patroni", "Patroni on")):
+        process = server(standby, name)
+        process.send_signal(signal.SIGSTOP)
+        try:
+            wait_for_status(cluster, primary, False, f"{text} {standby.name} does not answer")
+        finally:
+            process.send_signal(signal.SIGCONT)
+        primary = cluster.settled()
+    wait_for_status(cluster, primary, True)
+
+
+def test_standbys_keep_their_copies_until_they_can_be_cloned_and_then_take_turns(cluster):
+    primary = cluster.settled()
+    standbys = [host for host in cluster.hosts if host is not primary]
+    for host in standbys:
+        (host.home / "postgresql" / "old-copy").touch()
+
+    def old_copies():
+        return [host for host in standbys if (host.home / "postgresql" / "old-copy").exists()]
+
+    rules = primary.home / "postgresql" / "pg_hba.conf"
+    allowing = rules.read_text()
+    rules.write_text(f"host replication all all reject\n{allowing}")
+    limits = ("max_slot_wal_keep_size", "wal_keep_size")
+    sql(primary, *(f"ALTER SYSTEM SET {name} = 0" for name in limits), "SELECT pg_reload_conf()")
+    ending = (
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE client_addr IS NOT NULL"
+    )
+    wait_for(lambda: not sql(primary, ending), "replication to stop")
+    for _ in range(3):
+        message = "SELECT pg_logical_emit_message(false, 'test', ''), pg_switch_wal()"
+        sql(primary, message, "CHECKPOINT")
+    sql(primary, *(f"ALTER SYSTEM RESET {name}" for name in limits), "SELECT pg_reload_conf()")
+    wait_for_status(cluster, primary, False, "Replication from the primary fails")
+
+    primary.manage("cluster", "patronictl", "pause")
+    wait_for(lambda: all(host.view.is_failover_paused for host in standbys), "the pause")
+    rules.write_text(allowing)
+    sql(primary, "SELECT pg_reload_conf()")
+    wait_for_status(cluster, primary, False, "not cloned again while Patroni is paused")
+    assert old_copies() == standbys
+
+    primary.manage("cluster", "patronictl", "resume")
+    wait_for(lambda: not old_copies(), "both clones", within_s=400, tail=cluster.log_tail)
+    cluster.settled()
+    wait_for(lambda: not list(cluster.root.glob("*/**/*.replaced")), "the old copies to go")
+    turns = []
+    for host in standbys:
+        log = (host.home / "logs" / "agent.log").read_text().splitlines()
+        events = [line for line in log if re.search("so it is cloned again|is streaming", line)]
+        turns.append([json.loads(line)["time"] for line in events])
+    earlier, later = sorted(turns)
+    assert earlier[-1] <= later[0]
+    linked = cluster.hosts[1]
+    assert (linked.home / "postgresql").is_symlink()
+    assert (linked.root / "ssd" / "PG_VERSION").exists()
+
+
+def test_a_switchover_keeps_the_feed_cursors(cluster):
+    primary = cluster.settled()
+    is_journaled = "SELECT FROM journal_state WHERE origin = journal_origin()"
+    wait_for(lambda: sql(primary, is_journaled), "the journal")
+    code = "from storage_nodes.journal import feed; feed.finish_resync('t', feed.begin_resync('t'))"
+    primary.manage("shell", "-c", code)
+    successor = next(host for host in cluster.hosts if host is not primary)
+
+    primary.manage("cluster", "patronictl", "switchover", "--force", "--candidate", successor.name)
+
+    wait_for(lambda: cluster.settled() is successor, "the switchover")
+    wait_for(lambda: sql(successor, is_journaled), "a new lineage", tail=cluster.log_tail)
+    assert sql(successor, "SELECT state FROM feed_cursor WHERE name = 't'") == [("active",)]
+
+
+def test_a_primary_whose_patroni_hangs_stops_before_another_is_promoted(cluster):
+    primary = cluster.settled()
+    others = [host for host in cluster.hosts if host is not primary]
+    server(primary, "patroni").send_signal(signal.SIGSTOP)
+
+    def is_promoted():
+        return any(not (host.home / "postgresql" / "standby.signal").exists() for host in others)
+
+    log = primary.home / "logs" / "agent.log"
+    wait_for(lambda: is_promoted() or "not in control" in log.read_text(), "the fence")
+    assert "not in control" in log.read_text()
+    s3 = cluster.client(cluster.settled())
+    assert s3.get_object(Bucket="kept", Key="before")["Body"].read() == b"before"
