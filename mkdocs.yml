@@ -49,6 +49,7 @@ nav:
       - how-to/small-host.md
       - how-to/cluster.md
       - how-to/high-availability.md
+      - server-upgrades.md
       - how-to/tls.md
       - how-to/database.md
       - how-to/own-servers.md

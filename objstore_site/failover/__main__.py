@@ -12,7 +12,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from objstore_core.base.config import config
-from objstore_core.base.errors import StoreError
+from objstore_core.base.errors import InvalidRequest, StoreError
 from objstore_core.base.observability import logs
 from objstore_site.failover import certificates, members
 from objstore_site.failover.agent import Agent
@@ -20,8 +20,10 @@ from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.etcd import EtcdError
 from objstore_site.failover.reports import Report, view_file
 from objstore_site.failover.roster import Roster
+from objstore_site.failover.rotation import Step
 from objstore_site.failover.site import Site
 from objstore_site.hosts.network import listening_ip
+from objstore_site.local import programs
 
 
 class Endpoints:
@@ -46,6 +48,10 @@ class Endpoints:
                     await agent.enable_ha()
                 case "remove":
                     await agent.remove(msgspec.json.decode(body, type=str))
+                case "rotate":
+                    await agent.rotate(msgspec.json.decode(body, type=Step))
+                case "fetch-postgresql":
+                    await _fetch_postgresql(msgspec.json.decode(body, type=int))
                 case _:
                     raise web.HTTPNotFound
         except msgspec.DecodeError as error:
@@ -64,6 +70,13 @@ class Endpoints:
             agent.profile = replace(agent.profile, obstacle=obstacle)
 
 
+async def _fetch_postgresql(major: int) -> None:
+    try:
+        await asyncio.to_thread(programs.postgresql, major)
+    except RuntimeError as error:
+        raise InvalidRequest(str(error)) from None
+
+
 def _listening_socket(site: Site) -> socket.socket:
     """On the configured port or, as for a second home on one machine, on any free one."""
     ip = listening_ip(site.membership.address)
@@ -76,7 +89,7 @@ def _listening_socket(site: Site) -> socket.socket:
 def _client_session(site: Site) -> aiohttp.ClientSession:
     """For other agents, etcd and Patroni, which are never reached through a proxy."""
     connector = aiohttp.TCPConnector(
-        ssl=certificates.client_context(site.membership), limit=0, ttl_dns_cache=5
+        ssl=certificates.client_context(site.membership, site.rotation), limit=0, ttl_dns_cache=5
     )
     return aiohttp.ClientSession(connector=connector, trust_env=False)
 
@@ -93,7 +106,7 @@ async def _serve(site: Site) -> None:
         application.router.add_post("/{operation}", endpoints.handle)
         runner = web.AppRunner(application, access_log=None)
         await runner.setup()
-        context = certificates.server_context(site.membership)
+        context = certificates.server_context(site.membership, site.rotation)
         await web.SockSite(runner, listener, ssl_context=context).start()
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(agent.watch())

@@ -20,9 +20,22 @@ from msgspec.structs import replace
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.observability import metrics
-from objstore_site.failover import certificates, etcd, guards, members, overview, shared_config
+from objstore_site.failover import (
+    certificates,
+    etcd,
+    guards,
+    members,
+    overview,
+    rotation,
+    shared_config,
+)
 from objstore_site.failover.coordinator import Coordinator, Situation
-from objstore_site.failover.database import DatabaseState, LocalDatabase
+from objstore_site.failover.database import (
+    DatabaseState,
+    LocalDatabase,
+    end_remote_sessions,
+    set_password,
+)
 from objstore_site.failover.etcd import Entry, Etcd, EtcdError
 from objstore_site.failover.fencing import Fence
 from objstore_site.failover.peers import Peers
@@ -44,7 +57,7 @@ log = logging.getLogger("objstore_site.ha.agent")
 _EVERY_S, _WITHOUT_PRIMARY_EVERY_S = 1.0, 0.3
 _LISTEN_FIRST_S = 6.0
 _PROBE_EVERY_S = 3.0
-_FAILURES = (EtcdError, aiohttp.ClientError, TimeoutError, OSError)
+_FAILURES = (EtcdError, InvalidRequest, aiohttp.ClientError, TimeoutError, OSError)
 
 
 class Agent:
@@ -66,6 +79,7 @@ class Agent:
         # What etcd held at the last look; None without a quorum.
         self._keys: dict[str, Entry] | None = None
         self._dead_leader = 0
+        self._has_set_password = False
         self._started_at = monotonic()
         self._last_failure = ""
         self._changing = asyncio.Lock()
@@ -105,6 +119,7 @@ class Agent:
             wal_lsn=self.positions.position[1],
             health=self._prober.health(self.roster, self.peers.fresh(), activity),
             is_cloning=self._recloner.is_cloning,
+            password=rotation.progress(self.site.membership.cluster_password, self.site.rotation),
         )
 
     def adopt(self, roster: Roster) -> None:
@@ -172,12 +187,32 @@ class Agent:
                 await self._coordinator.leave_etcd(host)
             await self._publish(self.roster.without(host))
 
+    async def rotate(self, step: rotation.Step) -> None:
+        """Take a step. The runner then applies it to the servers, and restarts this agent."""
+        site = self.site
+        if not rotation.is_next(site.config.home, step):
+            return
+        if step.stage is rotation.Stage.DONE and self.host.is_member:
+            await end_remote_sessions(site.postgres_sockets)
+        rotation.advance(site.config.home, step)
+        if step.stage is rotation.Stage.USE:
+            self._write_view(self._primary())
+            if self._state.is_primary:
+                await set_password(site.postgres_sockets, step.password)
+
+    async def _finish_password_change(self) -> None:
+        """The agent that took the step may have been stopped, or its host not the primary's."""
+        found = self.site.rotation
+        if found and found.stage is rotation.Stage.USE and not self._has_set_password:
+            await set_password(self.site.postgres_sockets, found.new)
+            self._has_set_password = True
+
     async def _look(self) -> Report | None:
         is_member = self.host.is_member and not self.roster.recovering
         if is_member and self.roster.is_ha:
             self._has_been_member.set()
         self._state = await self._database.state() if is_member else DatabaseState()
-        await self.positions.update(self._state, self.roster.epoch)
+        await self.positions.update_soon(self._state, self.roster.epoch)
         is_starting = is_member and not self._state.received_lsn
         self._recovery = startup_progress.observe(self.site.home.database) if is_starting else None
         async with self._changing:
@@ -200,6 +235,7 @@ class Agent:
             await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
+                await self._finish_password_change()
                 await self._coordinate()
                 await self._update_defaults()
 
@@ -359,12 +395,16 @@ class Agent:
         if not self.site.uses_tls:
             return None
         host = membership.read(self.site.config.home) or self.site.membership
-        return _trusting(host, keyfile.load(self.site.config.nodes.key_file).secret)
+        return _trusting(
+            host, self.site.rotation, keyfile.load(self.site.config.nodes.key_file).secret
+        )
 
 
 @lru_cache(maxsize=2)
-def _trusting(host: membership.Membership, node_key: bytes) -> ssl.SSLContext:
-    context = certificates.client_context(host)
+def _trusting(
+    host: membership.Membership, change: rotation.Rotation | None, node_key: bytes
+) -> ssl.SSLContext:
+    context = certificates.client_context(host, change)
     # The recorded authority may be that of a node key which a rotation has retired.
     authority = tls.authority_pem(bytes(node_key)) if host.is_ha else host.authority
     context.load_verify_locations(cadata=authority)

@@ -22,7 +22,8 @@ class Agents:
     def __init__(self, site: Site) -> None:
         self._site = site
         self._pool = urllib3.PoolManager(
-            ssl_context=certificates.client_context(site.membership), assert_hostname=False
+            ssl_context=certificates.client_context(site.membership, site.rotation),
+            assert_hostname=False,
         )
 
     def call(

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import psycopg
+from psycopg import sql
 
+from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.reports import Standby
 from objstore_site.local.postgres import USER
 
@@ -41,6 +45,38 @@ class DatabaseState:
     timeline: int = 0
     oldest_wal_lsn: int = 0
     standbys: tuple[Standby, ...] = ()
+
+
+async def set_password(sockets: Path, password: str) -> None:
+    """On the primary. Raises `InvalidRequest` if the change is not confirmed."""
+    async with _session(sockets) as connection:
+        hashed = connection.pgconn.encrypt_password(
+            password.encode(), USER.encode(), b"scram-sha-256"
+        )
+        statement = sql.SQL("ALTER ROLE CURRENT_USER PASSWORD {}").format(hashed.decode())
+        await connection.execute(statement)
+
+
+async def end_remote_sessions(sockets: Path) -> None:
+    """A session outlives the password that it was opened with. The cluster's hosts reconnect."""
+    async with _session(sockets) as connection:
+        await connection.execute(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE client_addr IS NOT NULL"
+        )
+
+
+@asynccontextmanager
+async def _session(sockets: Path) -> AsyncIterator[psycopg.AsyncConnection]:
+    try:
+        async with (
+            asyncio.timeout(_TIMEOUT_S),
+            await psycopg.AsyncConnection.connect(
+                host=str(sockets), port=5432, user=USER, dbname="postgres", autocommit=True
+            ) as connection,
+        ):
+            yield connection
+    except (psycopg.Error, TimeoutError) as error:
+        raise InvalidRequest(f"PostgreSQL does not answer: {error}") from None
 
 
 class LocalDatabase:

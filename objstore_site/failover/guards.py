@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import importlib
 import logging
 from collections.abc import Mapping
 from time import monotonic
@@ -17,6 +18,13 @@ from objstore_site.failover.roster import Host, Roster
 from objstore_site.hosts.membership import POSTGRES_PORT
 
 log = logging.getLogger("objstore_site.ha.guards")
+
+
+def __getattr__(name: str) -> Any:
+    """`Fence` and `Recloner` have modules of their own, which import this one."""
+    if module := {"Fence": "fencing", "Recloner": "recloning"}.get(name):
+        return getattr(importlib.import_module(f"objstore_site.failover.{module}"), name)
+    raise AttributeError(name)
 
 
 class Patroni:

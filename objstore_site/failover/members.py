@@ -70,8 +70,11 @@ def taken_port(address: str, needed: Iterable[int]) -> str:
     return ""
 
 
-def etcd_command(site: Site, roster: Roster) -> list[str]:
+def etcd_command(site: Site, roster: Roster, program: Path | None = None) -> list[str]:
     """The `initial-*` options count only while the data directory is empty."""
+    program = program or programs.etcd()
+    # etcd 3.6 renamed its experimental options, and 3.7 refuses their former names.
+    experimental = "experimental-" if programs.version_of(program) < (3, 6) else ""
     address, ip = site.membership.address, listening_ip(site.membership.address)
     peers = [host for host in site.located(roster).hosts if host.runs_etcd]
     pem, authority = site.directory / "host.pem", site.directory / "authority.pem"
@@ -88,17 +91,18 @@ def etcd_command(site: Site, roster: Roster) -> list[str]:
         # A host that comes back must not force an election, which would extend every lease.
         "pre-vote": "true",
         "auto-compaction-retention": "1",
-        "snapshot-count": "10000",
         "enable-grpc-gateway": "true",
         # A host may connect from another of its addresses; its certificate is checked all the same.
-        "experimental-peer-skip-client-san-verification": "true",
+        f"{experimental}peer-skip-client-san-verification": "true",
         "logger": "zap",
         "log-level": "warn",
     }
+    if experimental:
+        options["snapshot-count"] = "10000"  # the default from 3.6 on
     for side in ("", "peer-"):
         options |= {f"{side}cert-file": pem, f"{side}key-file": pem}
         options |= {f"{side}trusted-ca-file": authority, f"{side}client-cert-auth": "true"}
-    return [str(programs.etcd()), *(f"--{name}={value}" for name, value in options.items())]
+    return [str(program), *(f"--{name}={value}" for name, value in options.items())]
 
 
 def synchronous_settings(*, is_on: bool) -> dict[str, Any]:

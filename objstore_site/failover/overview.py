@@ -92,6 +92,7 @@ def _host(view: View, host: Host) -> TestedHost:
     health = view.health.get(host.name, Health())
     # A member knows best what is wrong with it.
     faults = (one.faults.get(host.name) for one in (health, *view.health.values()))
+    versions = (one.etcd_versions.get(host.name) for one in (health, *view.health.values()))
     return TestedHost(
         name=host.name,
         address=host.address,
@@ -106,7 +107,7 @@ def _host(view: View, host: Host) -> TestedHost:
         obstacle=host.profile.obstacle,
         fault=next(filter(None, faults), ""),
         activity=health.activity,
-        etcd_version=health.etcd_version,
+        etcd_version=next(filter(None, versions), ""),
         postgres_version=health.postgres_version,
         needs_restart=health.needs_restart,
     )

@@ -10,6 +10,8 @@ from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.site import Site
 from objstore_site.local import wal
 
+_WAIT_S = 0.1
+
 
 class PositionTracker:
     """Takes the position from the server if that knows it, and otherwise from the files."""
@@ -18,6 +20,16 @@ class PositionTracker:
         self.position = wal.UNKNOWN
         self._site = site
         self._read_at: object = None
+        self._updating: asyncio.Task[None] | None = None
+
+    async def update_soon(self, state: DatabaseState, epoch: int) -> None:
+        """Like `update`, but a slow reading of the files goes on without delaying a failover."""
+        if self._updating is None:
+            self._updating = asyncio.create_task(self.update(state, epoch))
+        await asyncio.wait([self._updating], timeout=_WAIT_S)
+        if self._updating.done():
+            finished, self._updating = self._updating, None
+            finished.result()
 
     async def update(self, state: DatabaseState, epoch: int) -> None:
         """The files are read again only after they have changed."""

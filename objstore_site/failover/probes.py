@@ -26,6 +26,11 @@ _FAILURES = (EtcdError, aiohttp.ClientError, OSError, TimeoutError, ValueError)
 _Test = Callable[[], Awaitable[str | None]]
 
 
+def _is_untested(report: Report | None) -> bool:
+    """A member of an earlier release does not test itself."""
+    return report is not None and report.health is None
+
+
 class Prober:
     """Tests this member's etcd and Patroni, and its connections to the other members."""
 
@@ -35,7 +40,8 @@ class Prober:
         self._passed_at: dict[tuple[str, str], float] = {}
         self._findings: dict[tuple[str, str], str] = {}
         self._etcd_seen: dict[str, object] = {}
-        self._etcd_version = self._postgres_version = ""
+        self._etcd_versions: dict[str, str] = {}
+        self._postgres_version = ""
         self._needs_restart = False
 
     def health(self, roster: Roster, reports: Mapping[str, Report], activity: str) -> Health:
@@ -47,7 +53,7 @@ class Prober:
         return Health(
             faults=faults,
             activity=activity,
-            etcd_version=self._etcd_version,
+            etcd_versions=dict(self._etcd_versions),
             postgres_version=self._postgres_version,
             needs_restart=self._needs_restart,
         )
@@ -55,6 +61,12 @@ class Prober:
     async def probe(self, roster: Roster, reports: Mapping[str, Report]) -> bool:
         """Run every test once, and return whether all passed."""
         tests = self._plan(roster, reports)
+        tested = {
+            name for name, _ in tests if name == self._name or _is_untested(reports.get(name))
+        }
+        self._etcd_versions = {
+            name: text for name, text in self._etcd_versions.items() if name in tested
+        }
         return all(await asyncio.gather(*(self._run(key, test) for key, test in tests.items())))
 
     def _plan(self, roster: Roster, reports: Mapping[str, Report]) -> dict[tuple[str, str], _Test]:
@@ -63,9 +75,8 @@ class Prober:
         if not (roster.is_ha and own and own.is_member) or roster.recovering:
             return tests
         for host in roster.members:
-            name, report = host.name, reports.get(host.name)
-            # A member of an earlier release does not test itself.
-            if host is own or (report is not None and report.health is None):
+            name = host.name
+            if host is own or _is_untested(reports.get(name)):
                 if host.role is Role.VOTER:
                     silent = f"The etcd on {name} does not answer, or has no leader."
                     tests[name, silent] = partial(self._test_etcd, host)
@@ -96,8 +107,7 @@ class Prober:
         etcd = Etcd(self._session)
         etcd.use([host.address])
         status = await etcd.status()
-        if host.name == self._name:
-            self._etcd_version = status.version
+        self._etcd_versions[host.name] = status.version
         # With an alarm, such as NOSPACE, etcd still answers reads but elects no primary.
         if status.alarms:
             return f"The etcd on {host.name} takes no writes: {status.alarms[0].strip()}."

@@ -63,10 +63,12 @@ class Recloner:
         self.wants_stop = False
         state, primary = now.state, now.primary
         if state.is_primary or state.is_streaming:
-            await self._give_up(now, "")
-            if state.is_streaming and _is_caught_up(now) and clones.replaced(self._site).exists():
-                await asyncio.to_thread(clones.discard, self._site, clones.replaced(self._site))
+            if state.is_streaming and clones.replaced(self._site).exists():
+                if not _is_caught_up(now):
+                    return
                 log.warning("The clone is streaming, so the copy that it replaced is deleted")
+                await asyncio.to_thread(clones.discard, self._site, clones.replaced(self._site))
+            await self._give_up(now, "")
         elif now.own.is_failover_paused:
             await self._give_up(now, "It is not cloned again while Patroni is paused.")
         elif primary is None or primary.profile.name == self._site.name:

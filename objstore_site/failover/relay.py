@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import ssl
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -22,6 +23,7 @@ log = logging.getLogger("objstore_site.ha.relay")
 _TIMEOUT_S = 1.0
 # The Redis in use may be late this often in a row before another is chosen.
 _LATE_ANSWERS = 2
+_PASSWORD = re.compile(rb"(?<=\$48\r\n)[0-9a-f]{48}(?=\r\n)")
 _Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
@@ -80,6 +82,10 @@ class RedisRelay:
                     answers, requests = await self._connect(self.target)
                 ends.add(requests)
                 self._writers |= ends
+                # A client that was started before a rotation logs in with the former password.
+                # Only this home's account can open the socket, so the password protects nothing.
+                login = await reader.read(1 << 16)
+                requests.write(_PASSWORD.sub(self._password.encode(), login, count=1))
                 await asyncio.gather(_copy(reader, requests), _copy(answers, writer))
         except (OSError, TimeoutError) as error:
             log.debug("Redis is unreachable: %r", error)

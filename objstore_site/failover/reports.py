@@ -9,6 +9,7 @@ import msgspec
 
 from objstore_core.base import clock
 from objstore_site.failover.roster import Profile, Roster
+from objstore_site.failover.rotation import Progress
 from objstore_site.hosts.network import bracketed
 
 # An agent writes its view about once a second.
@@ -32,7 +33,8 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     faults: dict[str, str] = {}
     # What this host's database is doing, or waiting for, while it does not stream.
     activity: str = ""
-    etcd_version: str = ""
+    # Of this member, and of those that it tests because they run an earlier release.
+    etcd_versions: dict[str, str] = {}
     postgres_version: str = ""
     # Whether PostgreSQL must be restarted for a changed setting.
     needs_restart: bool = False
@@ -68,6 +70,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     health: Health | None = None
     # Whether it is this host's turn to be cloned again.
     is_cloning: bool = False
+    # The password that this host's servers run with. None from a release that cannot rotate it.
+    password: Progress | None = None
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ import signal
 import socket
 import sys
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import psycopg
@@ -15,7 +16,14 @@ import yaml
 
 from objstore_core.base.config import Config, environment
 from objstore_core.base.io.files import replace_durably
-from objstore_site.failover import certificates, clones, data_directory, members
+from objstore_site.failover import (
+    certificates,
+    clones,
+    data_directory,
+    etcd_versions,
+    members,
+    rotation,
+)
 from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
 from objstore_site.failover.roster import Role, Roster
@@ -81,7 +89,10 @@ class ClusterServers:
         site.paused_file.unlink(missing_ok=True)
         replace_quickly(site.hosts_file, site.database_hosts(self._roster).encode())
         site.store_roster(self._roster)
-        log = site.home.logs / "agent.log"
+        self._launch_agent()
+
+    def _launch_agent(self) -> None:
+        log = self.site.home.logs / "agent.log"
         self._launch(Child("agent", ["objstore_site.failover"], self._python(), log, 0))
 
     def pause(self) -> list[Child]:
@@ -94,10 +105,13 @@ class ClusterServers:
 
     def _python(self) -> Interpreter:
         marked = environment({MARK: str(self.site.config.home)})
+        if not self._own_redis_url:  # it may hold a password that has since been rotated
+            marked.pop("REDIS_URL", None)
         return Interpreter(environment=marked, directory=REPOSITORY)
 
     def start_again(self) -> list[str]:
         """Follow the roster, and restart what died. Returns the names of what was restarted."""
+        self._follow_rotation()
         restarted = []
         for child in self._children.values():
             child.shorten_log()
@@ -111,6 +125,10 @@ class ClusterServers:
         self._roster = view.roster
         self._refuse_if_removed()
         if (view.roster.epoch, view.roster.recovering) != self._began_in:
+            is_standby = view.primary not in ("", self.site.name) and "patroni" in self._children
+            if view.roster.recovering and is_standby:
+                # The primary is about to stop too, and must not hand its role to this host.
+                self._children.pop("patroni").finish(within_s=0)
             raise RestartNeeded
         if not self.is_paused:
             restarted += self._follow(view)
@@ -160,6 +178,32 @@ class ClusterServers:
             return f"a primary database. {' '.join(busy)}"
         return self._failure() or f"a primary database{f'; no answer from {names}' if down else ''}"
 
+    def _follow_rotation(self) -> None:
+        """Restart what has read the password or the certificates. PostgreSQL keeps running."""
+        before, home = self.site, self.site.config.home
+        if (found := rotation.read(home)) == before.rotation or "agent" not in self._children:
+            return
+        password = found.new if found and found.stage is rotation.Stage.USE else ""
+        host = replace(before.membership, password=password or before.membership.password)
+        site = Site(before.config, host, found)
+        if self._patroni_text:
+            if not password:
+                self._write_certificates(site)
+                self._end("etcd")  # it reads the authorities only at its start
+                self._needs_reload = True
+            self._configured_for = None
+        if password or site.uses_tls:
+            self._stop_redis()
+        # Last, because the new agent's report says that the step has been applied.
+        self._end("agent")
+        self.site = site
+        self._launch_agent()
+
+    def _write_certificates(self, site: Site) -> None:
+        authorities = certificates.authority_pem(site.membership, site.rotation)
+        self._write_private("authority.pem", authorities)
+        self._write_private("host.pem", certificates.host_pem(site.membership, site.rotation))
+
     def _failure(self) -> str:
         for child in self._children.values():
             if child.deaths >= 3 and child.process is None:
@@ -199,7 +243,7 @@ class ClusterServers:
             self._take_over(roster)
         elif view.wants_stop_for_clone:
             self._make_way_for_clone()
-        self._follow_etcd(roster)
+        self._follow_etcd(view)
         self._follow_patroni(view)
         return self._follow_redis(roster)
 
@@ -218,8 +262,7 @@ class ClusterServers:
     def _take_over(self, roster: Roster) -> None:
         """Everything that etcd and Patroni need before their first start in this run."""
         programs.etcd()
-        self._write_private("authority.pem", certificates.authority_pem(self.site.membership))
-        self._write_private("host.pem", certificates.host_pem(self.site.membership))
+        self._write_certificates(self.site)
         if self._plain is not None:
             self._plain.stop()
             self._plain = None
@@ -234,7 +277,8 @@ class ClusterServers:
             self._stop_database()
             clones.swap_in(site)
 
-    def _follow_etcd(self, roster: Roster) -> None:
+    def _follow_etcd(self, view: View) -> None:
+        roster = view.roster
         host, data = self.site.own_entry(roster), self.site.etcd_data(roster)
         if not host.runs_etcd or data != self._etcd_data:
             self._end("etcd")
@@ -244,13 +288,15 @@ class ClusterServers:
             return
         if "etcd" in self._children:
             if self._children["etcd"].process is None:
-                self._children["etcd"].command = members.etcd_command(self.site, roster)
+                child = self._children["etcd"]
+                child.command = members.etcd_command(self.site, roster, Path(child.command[0]))
             return
+        command = members.etcd_command(self.site, roster, etcd_versions.choose(self.site, view))
         for former in set(data.parent.glob("*-*")) - {data}:
             shutil.rmtree(former)
         data.parent.mkdir(mode=0o700, exist_ok=True)
         self._etcd_data = data
-        command, starter = members.etcd_command(self.site, roster), Program(home=data.parents[1])
+        starter = Program(home=data.parents[1])
         self._launch(Child("etcd", command, starter, self.site.home.logs / "etcd.log", 0))
 
     def _follow_patroni(self, view: View) -> None:
@@ -282,6 +328,7 @@ class ClusterServers:
             Path(sys.executable).resolve(),
             Path(yaml.__file__),
             programs.postgresql(roster.postgres_major) / "postgres",
+            site.home.database,
             file,
         )
         starter = Program(
@@ -298,9 +345,9 @@ class ClusterServers:
             site.home.sockets() / "redis",
             log=site.home.logs / "redis.log",
             shared=site.redis_of(
-                site.own_entry(roster), certificates.authority_pem(site.membership)
+                site.own_entry(roster), certificates.authority_pem(site.membership, site.rotation)
             ),
-            pem=certificates.host_pem(site.membership) if site.uses_tls else "",
+            pem=certificates.host_pem(site.membership, site.rotation) if site.uses_tls else "",
         )
         self._redis.start(timeout_s=10)
         return died

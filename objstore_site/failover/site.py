@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import tempfile
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from urllib.parse import quote
 
@@ -14,7 +14,9 @@ from psycopg.conninfo import make_conninfo
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_site.failover import roster as rosters
+from objstore_site.failover import rotation as rotations
 from objstore_site.failover.roster import Host, Profile, Roster
+from objstore_site.failover.rotation import Rotation
 from objstore_site.hosts import membership
 from objstore_site.hosts.membership import FIRST_NODE, Membership
 from objstore_site.hosts.network import bracketed
@@ -28,12 +30,14 @@ class Site:
 
     config: Config
     membership: Membership
+    rotation: Rotation | None = field(default=None, repr=False)
 
     @classmethod
     def of(cls, config: Config) -> Site | None:
         """None for a single store, and for a cluster with a database of its own."""
-        host = membership.read(config.home)
-        return cls(config, host) if host and host.cluster_password else None
+        # In this order, because a step of a rotation writes `host.json` first.
+        rotation, host = rotations.read(config.home), membership.read(config.home)
+        return cls(config, host, rotation) if host and host.cluster_password else None
 
     @property
     def name(self) -> str:
@@ -72,7 +76,9 @@ class Site:
     @property
     def has_own_redis(self) -> bool:
         url = self.config.redis.url
-        return bool(url) and self.membership.cluster_password not in url
+        # A process that was started before a rotation has the former password in the relay's URL.
+        ours = (self.membership.cluster_password, f"unix://{quote(str(self.relay_socket))}?")
+        return bool(url) and not any(part in url for part in ours)
 
     @property
     def profile(self) -> Profile:
@@ -160,11 +166,13 @@ class Site:
     def database_hosts(self, roster: Roster, primary: str = "") -> str:
         """libpq keywords that say where to look for the primary, the most likely place first."""
         hosts, sockets = self._candidates(roster, primary), str(self.postgres_sockets)
-        port = membership.POSTGRES_PORT
+        # Running processes have the password of their start in their URL.
+        password = (membership.read(self.config.home) or self.membership).cluster_password
+        shared = make_conninfo(port=membership.POSTGRES_PORT, password=password)
         if "," not in sockets and self.name == (roster.anchor or primary):
             # Channel binding, which connections over TLS require, fails on a Unix socket.
-            return make_conninfo(host=sockets, port=port, channel_binding="disable")
-        return make_conninfo(host=",".join(host.address for host in hosts), port=port)
+            return make_conninfo(shared, host=sockets, channel_binding="disable")
+        return make_conninfo(shared, host=",".join(host.address for host in hosts))
 
     def database_url(self, roster: Roster, primary: str = "") -> str:
         hosts = ",".join(

@@ -12,7 +12,7 @@ from objstore_site.running import Servers
 def direct(site: Site, roster: Roster) -> Servers:
     """Every member's PostgreSQL, and the Redis of one, preferably on another host."""
     member = min(site.located(roster).members, key=lambda host: host.name == site.name)
-    redis = site.redis_of(member, certificates.authority_pem(site.membership))
+    redis = site.redis_of(member, certificates.authority_pem(site.membership, site.rotation))
     return Servers(
         database_url=site.database_url(roster),
         redis_url=site.membership.redis_url or redis.shared_redis_url,

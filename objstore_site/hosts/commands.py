@@ -20,7 +20,8 @@ from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
 from objstore_site.failover import conversion, members
 from objstore_site.failover.site import Site
-from objstore_site.hosts import membership, network, removal, shared_settings
+from objstore_site.hosts import maintenance, membership, network, removal, shared_settings
+from objstore_site.keys import cluster_password
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup
 from storage_nodes.cluster import restarts
@@ -38,6 +39,12 @@ def declare(command: NounCommand) -> None:
     remove.add_argument(
         "--force", action="store_true", help="remove a host that is down even if data is lost"
     )
+    remove.add_argument(
+        "--rotate-password",
+        action="store_true",
+        help="then replace the cluster's password, which the removed host knows",
+    )
+    maintenance.declare(command)
     command.verb(
         "set-address", _set_address, "Change this host's address, from its next start."
     ).add_argument("address", help="an IP address or a host name")
@@ -45,6 +52,10 @@ def declare(command: NounCommand) -> None:
         "prepare-restart",
         _prepare_restart,
         "Migrate the database, and have all gateways stop using this host's drives.",
+    ).add_argument(
+        "--force",
+        action="store_true",
+        help="do not wait until the database can do without this host",
     )
     settings = command.verb("settings", _settings, "Show or change the remembered settings.")
     settings.add_argument(
@@ -121,17 +132,32 @@ def _enable_ha(options: Options) -> Answer:
 
 def _remove_host(options: Options) -> Answer:
     name = options["host"].strip()
+    site, rotates = Site.of(config()), options["rotate_password"]
+    if rotates:
+        cluster_password.require_possible(site, leaving=name)
     removed = removal.remove_host(
-        Site.of(config()), name, force=options["force"], wait=wait_with_progress, actor=ACTOR
+        site, name, force=options["force"], wait=wait_with_progress, actor=ACTOR
     )
+    if rotates:
+        _say(f"{name} is removed. Rotating the cluster's password.")
+        maintenance.rotate_password(_site())
     if options["json"]:
-        return {"host": name, "drives": removed}
-    return f"{name} is removed, with its drives. `objstore cluster status` shows any repairs."
+        return {"host": name, "drives": removed, "password_rotated": rotates}
+    lines = [f"{name} is removed, with its drives. `objstore cluster status` shows any repairs."]
+    if rotates:
+        lines.append("The cluster's password is rotated. The host still knows the store's keys.")
+    elif site and site.membership.is_ha:
+        lines.append(
+            "It still knows the cluster's password: run `objstore cluster rotate-password`."
+        )
+    return "\n".join(lines)
 
 
 def _prepare_restart(options: Options) -> Answer:
     if (host := membership.read(config().home)) is None:
         raise CommandError("This host belongs to no cluster.")
+    if not options["force"]:
+        maintenance.wait_until_dispensable(Site(config(), host).name)
     call_command("migrate", interactive=False, verbosity=0, skip_checks=True)
     restarts.announce(Site(config(), host).profile.nodes, actor=ACTOR)
     time.sleep(_GATEWAYS_NOTICE_S)

@@ -20,7 +20,7 @@ from msgspec.structs import replace as replace_fields
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
-from objstore_site.failover import members, urls
+from objstore_site.failover import members, rotation, urls
 from objstore_site.failover import roster as rosters
 from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, network
@@ -89,6 +89,11 @@ def issue_token(config: Config, node_address: str | None) -> str:
         or f"//{network.bracketed(host.address)}:" not in node_address
     ):
         raise ConfigurationError("Run `objstore cluster init` and restart the store first.")
+    if rotation.read(config.home):
+        raise ConfigurationError(
+            "The cluster's password is being rotated. If that was interrupted, run `objstore"
+            " cluster rotate-password` again."
+        )
     secret = secrets.token_bytes(32)
     invitation: dict[str, object] = {
         "keys": {name: file.read_text() for name, file in _key_files(config).items()},

@@ -6,6 +6,7 @@ link is followed, and a mounted file system holds the data directory as `data`.
 
 from __future__ import annotations
 
+import ctypes
 import os
 import re
 from pathlib import Path
@@ -13,6 +14,7 @@ from pathlib import Path
 from objstore_site.local.complaint import Complaint
 
 _NESTED, _MARK = "data", "PG_VERSION"
+_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
 
 
 def locate(entry: Path) -> Path:
@@ -62,6 +64,15 @@ def refuse_broken_link(entry: Path, *, may_create: bool = False) -> None:
 
 def has_files(data: Path) -> bool:
     return data.is_dir() and any(data.iterdir())
+
+
+def exchange(one: Path, other: Path) -> None:
+    """Swap two directories of one file system atomically."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    paths = (_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other))
+    if libc.renameat2(*paths, _RENAME_EXCHANGE):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(other))
+    sync_directory(other.parent)
 
 
 def sync_directory(path: Path) -> None:

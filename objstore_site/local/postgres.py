@@ -185,9 +185,12 @@ class EmbeddedPostgres:
     def _prepare(self, account: privileges.Account | None) -> None:
         self.sockets.mkdir(parents=True, exist_ok=True)
         privileges.own(self.sockets, account)
-        if (self.data / "PG_VERSION").exists():
-            return
-        initdb = programs.postgresql(None) / "initdb"
+        if not (self.data / "PG_VERSION").exists():
+            self.initialize(None)
+
+    def initialize(self, major: int | None) -> None:
+        """Make the data directory, for this major version or the default one."""
+        account, initdb = privileges.server_account(), programs.postgresql(major) / "initdb"
         # Built under another name and renamed: an interrupted initdb is never taken for a database.
         draft = self.data.with_name(self.data.name + ".new")
         shutil.rmtree(draft, ignore_errors=True)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import re
+import secrets
 import shutil
 import subprocess
 import sys
@@ -30,13 +31,20 @@ if not FETCHED.exists() and (sys.prefix == sys.base_prefix or not os.access(sys.
     # Installed outside a virtual environment, or by another user.
     FETCHED = Path(os.path.expanduser("~/.local/share/objstore/servers"))
 # Only hosts of a highly available cluster need it.
-ETCD_PACKAGES = ("etcd 3.*",)
-ETCD_FETCHED = FETCHED.with_name("servers-etcd")
+# Each minor release has a directory of its own, because a member upgrades by one at a time.
+ETCD = (3, 4)
+ETCD_PACKAGES = (f"etcd {ETCD[0]}.{ETCD[1]}.*",)
+ETCD_FETCHED = FETCHED.with_name(f"servers-etcd-{ETCD[0]}.{ETCD[1]}")
+# The minor releases whose options are known.
+ETCD_SUPPORTED = ((3, 4), (3, 5), (3, 6), (3, 7))
 FETCHED_WITHIN_S = 900
 ATTEMPTS = 3
 
 # Debian keeps each major version's programs in a directory of its own, off the PATH.
 DEBIAN = Path("/usr/lib/postgresql")
+
+# As in (3, 4, 16); empty if unknown.
+Version = tuple[int, ...]
 
 
 @cache
@@ -45,6 +53,8 @@ def postgresql(major: int | None) -> Path:
 
     Raises RuntimeError, which says what to install, when there is none.
     """
+    if complete(updated := _postgresql_link(major or POSTGRESQL)).is_file():
+        return updated.resolve() / "bin"
     if major in {None, POSTGRESQL}:
         why = fetch(FETCHED, PACKAGES)
         if not why:
@@ -54,11 +64,55 @@ def postgresql(major: int | None) -> Path:
     found = _machines_postgresql()
     if found and (major is None or major in found):
         return found[major or max(found)]
+    if major and major > POSTGRESQL:
+        try:
+            _link_postgresql(major, _fetch_postgresql(major))
+            return _postgresql_link(major).resolve() / "bin"
+        except RuntimeError as error:
+            why = str(error)
     name = f"postgresql-{major}" if major else "postgresql"
     raise RuntimeError(
         f"There is no PostgreSQL for this store ({why}): install one (Debian: apt install {name}),"
         " or set DATABASE_URL."
     )
+
+
+def update_postgresql(major: int) -> tuple[str, str]:
+    """Fetch the newest minor release for later starts. Returns the version before and after.
+
+    Running servers keep their programs. Raises RuntimeError, which says why it cannot.
+    """
+    present = postgresql(major) / "postgres"
+    if not present.is_relative_to(FETCHED.parent.resolve()) and not present.is_relative_to(FETCHED):
+        raise RuntimeError(f"{present} is the machine's own. Upgrade it with the package manager.")
+    before, directory = version_text(present), _fetch_postgresql(major)
+    after = version_text(directory / "bin/postgres")
+    if parse_version(after) <= parse_version(before):
+        shutil.rmtree(directory)
+        return before, before
+    _link_postgresql(major, directory)
+    postgresql.cache_clear()
+    return before, after
+
+
+def _fetch_postgresql(major: int) -> Path:
+    """Into a new directory, because conda's programs cannot be moved once they are installed."""
+    directory = FETCHED.with_name(f"servers-postgresql-{major}-{secrets.token_hex(4)}")
+    why = fetch(directory, (f"postgresql {major}.*",))
+    directory.with_suffix(".lock").unlink(missing_ok=True)
+    if why:
+        shutil.rmtree(directory, ignore_errors=True)
+        raise RuntimeError(why)
+    return directory
+
+
+def _link_postgresql(major: int, directory: Path) -> None:
+    (draft := directory.with_suffix(".link")).symlink_to(directory.name)
+    draft.replace(_postgresql_link(major))
+
+
+def _postgresql_link(major: int) -> Path:
+    return FETCHED.with_name(f"servers-postgresql-{major}")
 
 
 @cache
@@ -77,22 +131,61 @@ def redis_server() -> Path:
 
 
 @cache
-def etcd() -> Path:
-    """The program etcd. Raises RuntimeError, which says what to install."""
-    why = fetch(ETCD_FETCHED, ETCD_PACKAGES)
+def etcd(minor: Version | None = None) -> Path:
+    """The program etcd: of this minor release, or for a new cluster.
+
+    Raises RuntimeError, which says what to install.
+    """
+    name = ".".join(map(str, wanted := minor or ETCD))
+    if wanted not in ETCD_SUPPORTED:
+        raise RuntimeError(f"This cluster runs etcd {name}, which this release does not support.")
+    directory, packages = FETCHED.with_name(f"servers-etcd-{name}"), (f"etcd {name}.*",)
+    earlier = _fetched_unpinned_etcd()
+    if not are_fetched(directory, packages) and earlier and version_of(earlier)[:2] == wanted:
+        return earlier
+    why = fetch(directory, packages)
     if not why:
-        return ETCD_FETCHED / "bin/etcd"
-    found = shutil.which("etcd")
-    if found is None:
-        raise RuntimeError(
-            f"There is no etcd for this cluster ({why}): install one (Debian: apt install"
-            " etcd-server, then disable its service)."
-        )
-    return Path(found)
+        return directory / "bin/etcd"
+    for found in (earlier, shutil.which("etcd")):
+        if found and version_of(Path(found))[:2] in ([minor] if minor else ETCD_SUPPORTED):
+            return Path(found)
+    raise RuntimeError(
+        f"There is no etcd {name} for this cluster ({why}): install one (Debian: apt install"
+        " etcd-server, then disable its service)."
+    )
+
+
+def unpinned_etcd() -> Path | None:
+    """The etcd that release 0.3.0 runs on this machine, which may be of any minor release."""
+    found = _fetched_unpinned_etcd() or shutil.which("etcd")
+    return Path(found) if found else None
+
+
+def _fetched_unpinned_etcd() -> Path | None:
+    directory = FETCHED.with_name("servers-etcd")
+    return directory / "bin/etcd" if complete(directory).is_file() else None
 
 
 def is_etcd_fetched() -> bool:
-    return are_fetched(ETCD_FETCHED, ETCD_PACKAGES)
+    return are_fetched(ETCD_FETCHED, ETCD_PACKAGES) or _fetched_unpinned_etcd() is not None
+
+
+def version_of(program: Path) -> Version:
+    """What the program says to `--version`."""
+    # etcd takes options from ETCD_* variables, and refuses some of them.
+    said = subprocess.run(
+        [program, "--version"], capture_output=True, text=True, check=False, env={"LC_ALL": "C"}
+    )
+    return parse_version(said.stdout)
+
+
+def version_text(program: Path) -> str:
+    return ".".join(map(str, version_of(program)))
+
+
+def parse_version(text: str) -> Version:
+    found = re.search(r"\d+(\.\d+)+", text)
+    return tuple(map(int, found[0].split("."))) if found else ()
 
 
 def fetch(directory: Path, packages: Sequence[str]) -> str:

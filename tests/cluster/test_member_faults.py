@@ -1,4 +1,4 @@
-"""Faults of single servers on the members: status tells the truth, and no copy is destroyed."""
+"""One cluster goes through faults of single servers, and a change of its password."""
 
 import json
 import re
@@ -8,6 +8,7 @@ import psutil
 import psycopg
 import pytest
 
+from objstore_site.hosts import membership
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 
@@ -113,9 +114,10 @@ def test_standbys_keep_their_copies_until_they_can_be_cloned_and_then_take_turns
     assert (linked.root / "ssd" / "PG_VERSION").exists()
 
 
+@pytest.mark.extended
 def test_a_switchover_keeps_the_feed_cursors(cluster):
     primary = cluster.settled()
-    is_journaled = "SELECT FROM journal_state WHERE origin = journal_origin()"
+    is_journaled = "SELECT 1 FROM journal_state WHERE origin = journal_origin()"
     wait_for(lambda: sql(primary, is_journaled), "the journal")
     code = "from storage_nodes.journal import feed; feed.finish_resync('t', feed.begin_resync('t'))"
     primary.manage("shell", "-c", code)
@@ -128,6 +130,7 @@ def test_a_switchover_keeps_the_feed_cursors(cluster):
     assert sql(successor, "SELECT state FROM feed_cursor WHERE name = 't'") == [("active",)]
 
 
+@pytest.mark.extended
 def test_a_primary_whose_patroni_hangs_stops_before_another_is_promoted(cluster):
     primary = cluster.settled()
     others = [host for host in cluster.hosts if host is not primary]
@@ -141,3 +144,25 @@ def test_a_primary_whose_patroni_hangs_stops_before_another_is_promoted(cluster)
     assert "not in control" in log.read_text()
     s3 = cluster.client(cluster.settled())
     assert s3.get_object(Bucket="kept", Key="before")["Body"].read() == b"before"
+
+
+def test_the_password_is_rotated_while_the_hosts_keep_running(cluster):
+    primary = cluster.settled()
+    former = membership.read(primary.home).password
+    place = {"host": primary.address, "user": "objstore", "password": former}
+    started = sql(primary, "SELECT pg_postmaster_start_time()")
+
+    with psycopg.connect(**place) as session:
+        done = cluster.hosts[2].command("cluster", "rotate-password", within_s=1200)
+        assert done.returncode == 0, done.stderr + cluster.log_tail()
+        with pytest.raises(psycopg.OperationalError):
+            session.execute("SELECT")
+
+    with pytest.raises(psycopg.OperationalError, match="password authentication failed"):
+        psycopg.connect(**place)
+    [password] = {membership.read(host.home).password for host in cluster.hosts}
+    assert password != former
+    assert sql(cluster.settled(), "SELECT pg_postmaster_start_time()") == started
+    for host in cluster.hosts:
+        cluster.client(host).put_object(Bucket="kept", Key=host.name, Body=b"after")
+    primary.manage("jobs", "run", "usage", "--wait")

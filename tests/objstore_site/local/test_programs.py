@@ -86,3 +86,23 @@ def test_a_fetch_that_crashes_counts_when_it_was_complete_and_is_tried_again_whe
 
     assert programs.fetch(tmp_path / "made", ["a-program 1.*"]) == ""
     assert (tmp_path / "made.tries").read_text() == "\n" * crashes
+
+
+def test_a_newer_minor_release_is_installed_beside_the_running_one(
+    alone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    offered = iter(["16.14", "16.14", "16.15"])
+
+    def fetch(directory: Path, packages: list[str]) -> str:
+        if not directory.exists():
+            _has(directory / "bin", next(offered))
+            programs.complete(directory).touch()
+        return ""
+
+    monkeypatch.setattr(programs, "fetch", fetch)
+    running = programs.postgresql(16)
+
+    assert programs.update_postgresql(16) == ("16.14", "16.14")
+    assert programs.update_postgresql(16) == ("16.14", "16.15")
+    assert programs.version_text(programs.postgresql(16) / "postgres") == "16.15"
+    assert programs.version_text(running / "postgres") == "16.14"

@@ -23,7 +23,8 @@ def test_a_slow_recovery_outlasts_the_timeout_and_a_stuck_one_does_not(server, r
     control.write_bytes(after_shutdown)
     (server.data / "recovery.signal").touch()
     (root / "stuck").touch()
-    slow = f"while test -e {root}/stuck; do sleep 0.1; done; case %f in *.*) ;; *) sleep 1; esac; false"
+    stuck = f"while test -e {root}/stuck; do sleep 0.1; done"
+    slow = f"{stuck}; case %f in *.*) ;; *) sleep 1; esac; false"
     server.settings |= {"restore_command": slow, "hot_standby": "off"}
     said = []
     server.on_progress = said.append

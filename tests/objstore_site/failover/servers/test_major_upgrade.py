@@ -1,0 +1,44 @@
+"""A stopped store's database moves to a later major release, and the former one is kept."""
+
+import psycopg
+import pytest
+
+from objstore_core.base.config import Config
+from objstore_core.base.errors import InvalidRequest
+from objstore_site.hosts.postgres_upgrade import upgrade
+from objstore_site.local import programs
+from objstore_site.local.home import Home
+from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from tests.support.postgres_servers import crash
+
+OLD, NEW = programs.POSTGRESQL - 1, programs.POSTGRESQL
+
+
+@pytest.mark.skipif(
+    not (programs.DEBIAN / f"{OLD}/bin/postgres").exists(), reason=f"needs postgresql-{OLD}"
+)
+def test_a_linked_database_that_crashed_is_upgraded_with_its_rows(root):
+    config, home = Config.from_env({"OBJSTORE_HOME": str(root / "home")}), Home(root / "home")
+    home.prepare()
+    home.database_entry.symlink_to(root / "ssd")
+    server = EmbeddedPostgres(home.database, home.run / "postgresql")
+    server.initialize(OLD)
+    server.start()
+    try:
+        create_database(server.url("postgres"), "objstore")
+        with psycopg.connect(server.url()) as connection:
+            connection.execute("CREATE TABLE t AS SELECT generate_series(1, 1000) AS n")
+        with pytest.raises(InvalidRequest, match="Give a later one"):
+            upgrade(config, OLD, print)
+        crash(server)
+
+        former = upgrade(config, NEW, print)
+
+        server.start()
+        with psycopg.connect(server.url()) as connection:
+            assert connection.info.server_version // 10_000 == NEW
+            assert connection.execute("SELECT sum(n) FROM t").fetchone() == (500500,)
+    finally:
+        server.stop()
+    assert (former / "PG_VERSION").read_text() == f"{OLD}\n"
+    assert {one.name for one in root.iterdir()} == {"home", "ssd", former.name}
