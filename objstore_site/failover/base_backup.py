@@ -20,8 +20,9 @@ from objstore_site.local import database_path, privileges, programs
 from objstore_site.local.postgres import USER
 
 _TIMEOUT_S = 5
-# For the WAL that is written during the copy, and for whatever else uses the disk.
+# For the WAL that is written during the copy, beyond the reserve below which writes are refused.
 _SPARE_BYTES = 512 << 20
+_DEFAULT_RESERVE_BYTES = 1 << 30
 _SIZE = "SELECT sum(pg_database_size(oid))::bigint FROM pg_database"
 
 
@@ -57,10 +58,10 @@ class Source:
     async def clone(self, into: Path, major: int | None) -> None:
         """Make a standby's data directory, and check each file against the primary's manifest."""
         await asyncio.to_thread(shutil.rmtree, into, ignore_errors=True)
-        needed, free = (
-            int(await self._ask(_SIZE)) + _SPARE_BYTES,
-            shutil.disk_usage(into.parent).free,
-        )
+        reserve = self.site.config.database.reserve_bytes
+        reserve = _DEFAULT_RESERVE_BYTES if reserve is None else reserve
+        needed = int(await self._ask(_SIZE)) + _SPARE_BYTES + reserve
+        free = shutil.disk_usage(into.parent).free
         if free < needed:
             raise CloneError(
                 f"A clone needs {needed >> 20} MiB in {into.parent}, and {free >> 20} MiB are free."
