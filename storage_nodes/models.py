@@ -8,13 +8,17 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 
+from storage_nodes.history_models import DatabaseHistory, DivergedRow, DriveCoverage
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
 
 __all__ = [
     "MOST_WEIGHT",
     "ClusterSetting",
+    "DatabaseHistory",
     "DefaultPolicy",
+    "DivergedRow",
     "Drive",
+    "DriveCoverage",
     "GroupReservation",
     "Node",
     "RetiredLayout",

@@ -96,6 +96,17 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Erasure coding is more than 15 minutes behind."}
 
+      - alert: ObjstoreDatabaseBehind
+        expr: max(objstore_drives_in_doubt{state="ahead"}) > 0
+        labels: {severity: critical}
+        annotations: {summary: "Drives have newer data than the database; run `objstore reconcile`."}
+
+      - alert: ObjstoreDrivesUnverified
+        expr: max(objstore_drives_in_doubt{state="unverified"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Collection is held until the hosts that a recovery missed return or are removed."}
+
       - alert: ObjstoreJournalLag
         expr: max(objstore_journal_lag_seconds) > 60
         for: 1m

@@ -26,6 +26,7 @@ from objstore_core.base.errors import IncompleteBody, TierUnavailable
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
 from objstore_core.jobs.enqueue import enqueue
+from storage_nodes.cluster import holds
 
 # Far longer than one blob may take. A copy that a transfer will resume is never abandoned.
 ABANDONED_AFTER = timedelta(hours=1)
@@ -37,7 +38,7 @@ _DELETABLE = """
     SELECT r.* FROM remote_copy r, journal_state s
      WHERE r.state = 'released' AND r.tier_id = %s AND r.id > %s AND r.changed <= %s
        AND (r.problem = '' OR r.checked < %s)
-       AND s.snapshot IS NOT NULL AND s.origin = journal_origin()
+       AND s.snapshot IS NOT NULL AND s.origin = journal_origin() AND (SELECT may_collect())
        AND r.id::text NOT IN (
            SELECT c.body #>> '{row,id}' FROM change c
             WHERE c.xid >= (SELECT journal_covers()) AND c.body ->> 'table' = 'remote_copy')
@@ -89,6 +90,8 @@ def release(copy: RemoteCopy) -> None:
 
 def release_abandoned() -> None:
     """Release the copies whose writer died, and that nothing will resume."""
+    if not holds.may_collect():
+        return  # a newer history may have finished them
     resumable = Transfer.objects.exclude(copy_id=None).values("copy_id")
     RemoteCopy.objects.filter(
         state=RemoteCopy.State.WRITING, changed__lt=Now() - ABANDONED_AFTER

@@ -25,7 +25,7 @@ from objstore_features.events.models import Delivery
 from objstore_features.namespace import membership
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.models import Link
-from storage_nodes.cluster import database_disks, default_policy, exposure, survey
+from storage_nodes.cluster import database_disks, default_policy, exposure, holds, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.redundancy import LOST
@@ -212,6 +212,9 @@ def _data(measured: dict[str, Any]) -> Iterator[Finding]:
 
 
 def _journal() -> Iterator[Finding]:
+    if hold := holds.current():
+        text = f"{hold.problem} {hold.fix}".replace("`", "")
+        yield Finding(text, "See the drives", _CLUSTER, bool(hold.ahead))
     spare, url = exposure.of_journal(), "/ui/jobs/?type=journal"
     if (spare["drives"] or 0) < 0:
         text = "A journal file has no readable copy, so a lost database could not be rebuilt."

@@ -9,7 +9,7 @@ from objects.models import RemoteCopy
 from objects.services.reports import durability_report
 from objstore_core.base.config import Config
 from objstore_site.hosts.findings import Finding
-from storage_nodes.cluster import default_policy, exposure
+from storage_nodes.cluster import default_policy, exposure, holds
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.policy import policy
 
@@ -24,6 +24,8 @@ _PROTECT = (
 
 def check(config: Config) -> Iterator[Finding]:
     """Findings about the journal, stored data and the policies of future writes."""
+    if hold := holds.current():
+        yield Finding(hold.problem, hold.fix, "error" if hold.ahead else "warning")
     has_nodes = exposure.host_count() > 1
     yield from _journal(has_nodes)
     if size_and_names := _exposed("drives"):

@@ -16,7 +16,7 @@ from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Roster
 from objstore_site.failover.site import Site
 from objstore_site.local.waiting import NotInTime, wait_until
-from storage_nodes.cluster import draining, drives, redundancy
+from storage_nodes.cluster import draining, drives, holds, redundancy
 from storage_nodes.models import Drive, Node
 
 _HANDOVER_WITHIN_S = 90.0
@@ -39,6 +39,8 @@ def remove_host(
     if roster and host:
         _require_dispensable(roster, reports, host)
     used = [drive for node in nodes for drive in draining.drives_of(node)]
+    if not force:
+        holds.refuse_to_give_up([drive.pk for drive in used])
     is_running = _any_is_up(nodes)
     if host and host.profile.nodes:
         # Its agent may be restarting, or behind a firewall, while its drives are in use.

@@ -7,6 +7,7 @@ from typing import Any
 
 from objstore_core.base.wording import counted
 from objstore_site.status.report import Problem, Report, State
+from storage_nodes.cluster.holds import Hold
 from storage_nodes.cluster.status_text import journal_line
 
 _MAX_JOURNAL_LAG_S = 300
@@ -75,6 +76,9 @@ def _outages(cluster: dict[str, Any]) -> Iterator[Problem]:
 
 
 def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
+    collection = cluster["collection"]
+    if hold := Hold(collection["drives_ahead"], collection["drives_unverified"]):
+        yield Problem(State.DEGRADED if hold.ahead else State.WARNING, hold.problem, hold.fix)
     if count := cluster["segments"]["degraded"]:
         text = f"Shards are missing or damaged in {counted(count, 'segment')}."
         yield Problem(State.DEGRADED, text, "See `objstore jobs list --family repair`.")

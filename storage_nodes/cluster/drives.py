@@ -8,7 +8,7 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument, InvalidRequest, OperationAborted
 from objstore_core.base.wording import counted
 from objstore_core.tenants import audit
-from storage_nodes.cluster import draining, groups, redundancy
+from storage_nodes.cluster import draining, groups, holds, redundancy
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
 from storage_nodes.node.keyfile import load
 from storage_nodes.policy import group_name
@@ -47,6 +47,8 @@ def clear_fence(drive: Drive, *, actor: str) -> None:
 def remove(drive: Drive, *, force: bool = False, actor: str) -> None:
     """Remove a drive permanently. `force` allows one that is fenced or whose node is down."""
     _refuse_to_remove(drive, never_returns=force)
+    if not force:
+        holds.refuse_to_give_up([drive.pk])
     with transaction.atomic():
         same = Drive.objects.filter(pk=drive.pk, state=drive.state, node__state=drive.node.state)
         # The health loop queues repairs for what it held.

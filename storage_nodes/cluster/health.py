@@ -26,6 +26,7 @@ from objstore_core.base.clock import monotonic
 from objstore_core.base.config import Config, config
 from objstore_core.base.db.pools import MISC, Lanes
 from objstore_core.base.errors import StoreError
+from storage_nodes.cluster.marking import Marker
 from storage_nodes.node.keyfile import NodeKey, load
 from storage_nodes.stores.http import HttpNode
 
@@ -85,6 +86,7 @@ class Health:
 
     def __init__(self, lanes: Lanes, settings: Config, key: NodeKey) -> None:
         self._lanes = lanes
+        self._marker = Marker(lanes)
         self._gone_after_s = settings.nodes.gone_after_s
         self._secret = key.secret
         self._nodes: dict[str, HttpNode] = {}
@@ -108,6 +110,8 @@ class Health:
         answers = await asyncio.gather(*(self._ask(node) for node in nodes))
         if any(answer is not None for answer in answers):
             self._is_deaf = False
+            asked = zip((self._nodes[node.address] for node in nodes), answers, strict=True)
+            await self._marker.round([(node, answer) for node, answer in asked if answer])
             for node, answer in zip(nodes, answers, strict=True):
                 await self._write_down(node, answer)
         elif nodes:
@@ -126,6 +130,7 @@ class Health:
         self._topology = topology
 
     async def close(self) -> None:
+        await self._marker.close()
         for node in self._nodes.values():
             await node.close()
         self._nodes = {}

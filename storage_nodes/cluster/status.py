@@ -16,7 +16,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status
-from storage_nodes.cluster import default_policy, exposure, survey
+from storage_nodes.cluster import default_policy, exposure, holds, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.placement import in_group
@@ -55,6 +55,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
             "writes_blocked": standbys.blocks_writes,
             "reason": standbys.describe(),
         },
+        "collection": holds.current().to_dict(),
         "feed": _feed(),
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),

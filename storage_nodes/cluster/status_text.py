@@ -22,6 +22,7 @@ def status_page(
         f"Cluster {found['cluster']}",
         "",
         *([_FULL] if found["full"] else []),
+        *([found["collection"]["reason"]] if found["collection"]["held"] else []),
         # Unreadable data is more urgent than anything about the service.
         *(stored + service if found["segments"]["unreadable"] else service + stored),
         journal_line(found["stored"]["journal"]),

@@ -53,6 +53,8 @@ class ShardName:
 
 
 JOURNAL = "journal"
+# More journal files than a year has, one every two seconds.
+NUMBERS_OF_A_YEAR = 1 << 24
 # Changes, or a snapshot.
 Kind: TypeAlias = Literal["jrn", "snap"]
 _JOURNAL_PATTERN = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.(jrn|snap)", re.ASCII)

@@ -20,7 +20,7 @@ from objstore_core.base.errors import QuorumNotMet, ShardCorrupt, ShardMissing, 
 from objstore_core.base.wording import counted
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.placement import Candidate, place_stably
-from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.journal.format import Decoder
 from storage_nodes.policy import policy
 from storage_nodes.stores.base import Buffer, ShardFile, ShardStore
@@ -33,8 +33,7 @@ COPIES = policy("rep-4")
 ENOUGH = 3
 # Once so many have done a step, the others are waited for so much longer.
 GRACE_S = 5.0
-# More files than a year has, one every two seconds.
-A_YEAR = 1 << 24
+A_YEAR = NUMBERS_OF_A_YEAR
 _PIECE = 4 << 20
 # What a drive has taken is made durable this often: one flush of a whole snapshot would take longer
 # than any drive is waited for.

@@ -19,6 +19,7 @@ from psycopg import sql
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.django_helpers import statements
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR
 from storage_nodes.journal import feed, schema
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.registry import BY_NAME, TABLES
@@ -32,7 +33,9 @@ _STRAYS = 10_000
 PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
 
 STATE = """
-SELECT lineage, origin, origin = journal_origin(), number, xid::text, s.id, snapshot,
+SELECT lineage, origin, origin = journal_origin() AND NOT EXISTS (
+           SELECT FROM drive_coverage c WHERE c.state = 'ahead' AND c.lineage = s.lineage),
+       number, xid::text, s.id, snapshot,
        previous_snapshot, snapshot_bytes, segments, bytes,
        coalesce(snapshot_at NOT BETWEEN now() - interval '1 day' AND now(), true),
        coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true),
@@ -112,6 +115,8 @@ DELETE FROM change_default WHERE ctid = ANY (ARRAY(
         ORDER BY xid, id LIMIT %(most)s) eldest
     WHERE at < date_trunc('day', now(), 'UTC') - make_interval(days => %(days)s)))
 """
+# Drives that a recovery could not see may have files above this number.
+UNVERIFIED_AFTER = "SELECT max(journal_number) FROM drive_coverage WHERE state = 'unverified'"
 TENDED = "UPDATE journal_state SET tended = now()"
 
 
@@ -166,6 +171,10 @@ def state(tend_s: float) -> State | None:
 def begin_lineage(known: State | None, number: int) -> None:
     """A new history, whose files are numbered above `number`; of rival beginners one wins."""
     statements.changed(DROP_FOREIGN)
+    # A snapshot must not attribute this server's transactions to the history before it.
+    statements.rows("SELECT history_current()")
+    if (unverified := statements.one(UNVERIFIED_AFTER)) is not None:
+        number = max(number, unverified + NUMBERS_OF_A_YEAR)
     lineage = uuid4()
     if known is not None:
         lineage = feed.next_lineage(known.lineage, known.origin, files_ahead=number - known.number)

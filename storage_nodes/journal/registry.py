@@ -61,6 +61,7 @@ TABLES = (
     Table("daily_traffic", ignore=("requests", "bytes_in", "bytes_out")),
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),
+    Table("database_history", ignore=("position",)),
     Table("zone", "place"),
     Table(
         "node",
@@ -135,6 +136,8 @@ EXEMPT = {
     "django_admin_log": "The audit table records the same actions.",
     "django_content_type": "Created by migrate.",
     "django_migrations": "Created by migrate.",
+    "diverged_row": "Useful only together with the table `change`.",
+    "drive_coverage": "Every recovery compares the drives again.",
     "event_delivery": "Would triple the journal's traffic; event_saved has those that linger.",
     "event_subscription": "Copied again from the buckets' rules.",
     "django_session": "Users log in again.",

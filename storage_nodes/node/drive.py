@@ -21,6 +21,7 @@ from objstore_core.base.errors import (
     DriveFull,
     DriveGone,
     NodeUnreachable,
+    RemovalHeld,
     ShardCorrupt,
     ShardExists,
     ShardMissing,
@@ -32,6 +33,7 @@ from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, Owne
 from storage_nodes.node.drafts import Drafts, OpenFile
 from storage_nodes.node.fence import Fence
 from storage_nodes.node.folders import Folders
+from storage_nodes.node.history_mark import HistoryMark, Mark
 from storage_nodes.node.identity import Identity
 from storage_nodes.node.page import GONE, Page
 from storage_nodes.node.trash import Trash
@@ -103,6 +105,7 @@ class Drive:
         if not fence.is_up:
             self._drafts.sweep()
         self.trash_bin = Trash(disk, root, self._folders)
+        self.history = HistoryMark(disk, root)
         self.device = os.fstat(root.fd).st_dev
 
     # -- writing ------------------------------------------------------------------------------
@@ -227,6 +230,7 @@ class Drive:
     def trash(self, name: FileName) -> bool:
         with self._guard("trash"):
             if not isinstance(name, BackupName):
+                self._check_removable()
                 return self.trash_bin.put(name)
             # In the trash, an expired backup would displace the shards that newer ones need.
             try:
@@ -241,17 +245,31 @@ class Drive:
 
     def empty_trash(self, age_s: float) -> int:
         with self._guard("empty_trash"):
+            self._check_removable()
             return self.trash_bin.unlink_older(age_s)
 
     def tend_trash(self, sharers: int) -> None:
         """Enforce age and size. `sharers` drives of this node live on the same file system."""
         with self._guard("trash"):
             self.trash_bin.measure()
+            if not self.history.may_remove:
+                return
             self.trash_bin.unlink_older(self._limits.trash_s)
             space = self.space()
             # A quarter of what is left at most: a nearly full drive needs its room for shards.
             cap = min(self._limits.trash_fraction * space.size_bytes, space.free_bytes / 4)
             self.trash_bin.shrink(at_most=int(cap / max(sharers, 1)))
+
+    def mark(self, seen: Mark | None, new: Mark, *, may_remove: bool) -> bool:
+        """See `HistoryMark.advance`."""
+        if not may_remove:
+            self.history.hold()  # even if the mark cannot be written
+        with self._guard("mark"):
+            return self.history.advance(seen, new, may_remove=may_remove)
+
+    def _check_removable(self) -> None:
+        if not self.history.may_remove:
+            raise RemovalHeld(drive=self.identity.drive)
 
     # -- state --------------------------------------------------------------------------------
 
@@ -314,7 +332,8 @@ class Drive:
     def _make_room(self, size_bytes: int, name: FileName, purpose: Purpose) -> None:
         if (lacking := self._lacking(size_bytes, name, purpose)) <= 0:
             return
-        self.trash_bin.shrink(at_most=1 << 62, but_at_least=lacking)
+        if self.history.may_remove:
+            self.trash_bin.shrink(at_most=1 << 62, but_at_least=lacking)
         if self._lacking(size_bytes, name, purpose) > 0:
             raise DriveFull(drive=self.identity.drive)
 

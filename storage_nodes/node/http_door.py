@@ -17,6 +17,7 @@ from urllib.parse import quote
 from uuid import UUID
 from weakref import WeakSet
 
+import msgspec
 import orjson
 from aiohttp import web
 
@@ -36,6 +37,7 @@ from storage_nodes.node import capability, scrub
 from storage_nodes.node.channel import ChannelServer, take_over
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
+from storage_nodes.node.history_mark import MarkRequest
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey
 from storage_nodes.node.slot import Slot, Slots
@@ -83,6 +85,7 @@ class HttpDoor:
                 web.get(f"{drive}/channel", self._channel),
                 web.get(f"{drive}/space", self._space),
                 web.post(f"{drive}/clear_fence", self._clear_fence),
+                web.post(f"{drive}/mark", self._mark),
                 web.post(f"{drive}/empty_trash", self._empty_trash),
                 web.get(f"{drive}/shards", self._names),
                 web.get(f"{drive}/journal", self._journal),
@@ -184,6 +187,15 @@ class HttpDoor:
     async def _clear_fence(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "clear_fence", None)
         return _json(await _in_drive(slot, lambda drive: drive.fence.take_down()))
+
+    async def _mark(self, request: web.Request) -> web.Response:
+        slot = self._allowed(request, "mark", None)
+        asked = msgspec.json.decode(await request.read(), type=MarkRequest)
+        if (new := asked.mark) is None:
+            slot.present().history.hold()
+            return _json(True)
+        mark = partial(Drive.mark, seen=asked.seen, new=new, may_remove=asked.may_remove)
+        return _json(await _in_drive(slot, mark))
 
     async def _empty_trash(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "empty_trash", None)

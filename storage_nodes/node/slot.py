@@ -12,6 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from uuid import UUID
 
+import msgspec
+
 from objstore_core.base.clock import monotonic
 from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
 from storage_nodes.node import added_drives
@@ -162,6 +164,8 @@ class Slot:
             "free": space.free_bytes,
             "trash": space.trash_bytes,
             "device": space.device,
+            "mark": msgspec.to_builtins(drive.history.mark) if drive else None,
+            "may_remove_s": drive.history.permitted_s if drive else 0.0,
         }
 
     def close(self) -> None:

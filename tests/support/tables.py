@@ -16,7 +16,8 @@ NOT_COMPARED = {name: set(table.ignore) for name, table in BY_NAME.items()} | {
     "extent": {"id"},
     "usage": {"folded_at"},
 }
-TABLES = (*BY_NAME, "usage")
+# Every recovery adds a history of its own.
+TABLES = (*(name for name in BY_NAME if name != "database_history"), "usage")
 
 
 def rows(url: str, tables: Iterable[str] = TABLES) -> dict[str, list[dict[str, Any]]]:

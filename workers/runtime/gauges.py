@@ -22,7 +22,7 @@ from objstore_features.events import delivery
 from objstore_features.inventory import schedule as inventory_schedule
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.transfers import links
-from storage_nodes.cluster import database_disks, exposure, survey
+from storage_nodes.cluster import database_disks, exposure, holds, survey
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
@@ -124,6 +124,11 @@ def measure() -> None:
     metrics.hosts.set(exposure.host_count())
     metrics.journal_tolerance.values = {
         (name,): -1 if spare is None else spare for name, spare in exposure.of_journal().items()
+    }
+    hold = holds.current()
+    metrics.drives_in_doubt.values = {
+        ("ahead",): len(hold.ahead),
+        ("unverified",): len(hold.unverified),
     }
     metrics.journal_lag.set(feed_status.journal_lag_s())
     blocker, consumers = feed_status.blocker(), feed_status.consumers()

@@ -222,6 +222,7 @@ select_scanned_bytes = Metric("objstore_select_scanned_bytes_total", COUNTER, "O
 select_returned_bytes = Metric("objstore_select_returned_bytes_total", COUNTER, "Bytes of records that S3 Select queries returned.")
 select_workers = Metric("objstore_select_processes", GAUGE, "Query processes, busy or idle.")
 select_waiting = Metric("objstore_select_waiting", GAUGE, "S3 Select queries that wait for a process.")
+drives_in_doubt = Metric("objstore_drives_in_doubt", STATE, "Drives that have newer data than the database (ahead), or that the last recovery could not see (unverified). Any of them holds collection.", "state")
 journal_lag = Metric("objstore_journal_lag_seconds", STATE, "Age of the oldest change not yet copied to drives.")
 feed_blocked = Metric("objstore_feed_blocked_seconds", STATE, "How long committed changes have waited behind an open transaction.")
 feed_lag = Metric("objstore_feed_lag_seconds", STATE, "Age of the oldest change that a consumer has not acknowledged.", "consumer")

@@ -30,12 +30,14 @@ from objstore_core.jobs import journal_placement
 from objstore_core.jobs.catalogue import JOURNAL
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster import holds
 from storage_nodes.formats.shard_name import JournalName, Kind
 from storage_nodes.journal import feed
 from storage_nodes.journal import files as journal_files
 from storage_nodes.journal import queries as rows
 from storage_nodes.journal.files import COPIES, Writing, new_attempt
 from storage_nodes.journal.format import Encoder, JournalHeader, Place
+from storage_nodes.models import DivergedRow
 from workers.handlers.journaling.journal_copies import Spreader, placements
 from workers.helpers.storage import Storage, run, start, storage
 from workers.runtime import stopping
@@ -88,6 +90,9 @@ class Batch:
 def journal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Copy what is new; or take a snapshot."""
     here = storage()
+    if not holds.is_compared():
+        # An old copy of the database would continue the lineage of the newer one.
+        raise NotYet("comparing the database with the drives", after_s=AGAIN_AFTER_S / 2)
     known = lineage(here)
     if subject == SNAPSHOT:
         if known.snapshot is None or _snapshot_is_due(known):
@@ -281,15 +286,21 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[bool]:
         rows.begin_lineage(known, newest)
         return
     feed.expire_lagging()
-    while rows.drop_day(KEEP_DAYS):
+    # Merging newer data needs the other history's files, and all changes of this one.
+    may_trim = holds.may_collect()
+    if may_trim:
+        DivergedRow.objects.all().delete()
+    while may_trim and rows.drop_day(KEEP_DAYS):
         yield False
-    while rows.drop_strays(KEEP_DAYS):
+    while may_trim and rows.drop_strays(KEEP_DAYS):
         yield False
     spreader = Spreader(here)
     # The newest snapshot and what follows it come first: a rebuild needs nothing else.
     for name in sorted(found, key=lambda name: (name.number < (known.snapshot or 0), name)):
         held = found[name]
         if known.previous_snapshot is not None and name.number < known.previous_snapshot:
+            if not may_trim:
+                continue
             yield from _beside(journal_files.trash(here.stores, name, held))
         elif not spreader.is_spread(name.kind, held):
             found[name] = yield from _beside(spreader.spread(name, held))

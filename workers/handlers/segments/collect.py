@@ -25,6 +25,7 @@ from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import COLLECT, ENCODE, REPAIR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster import holds
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans, retired
 from storage_nodes.maintenance.layouts import SegmentRow
@@ -72,14 +73,17 @@ def collect(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     layouts.pull_back()
     done, seen = 0, cursor or control.last_cursor(COLLECT) or str(UUID(int=0))
-    for part in (_abandoned(), _unnamed(seen), trash_due(here, context), _empty(here)):
+    parts = (_abandoned(), _unnamed(seen), trash_due(here, context), _empty(here))
+    is_permitted = holds.may_collect()
+    for part in parts if is_permitted else ():
         for now_seen in part:
             done, seen = done + 1, now_seen or seen
             yield Step(done=done, cursor=seen)
-    retired.forget(config().jobs.trash_s, PAGE)
     layouts.owe_forgotten(FORGOTTEN_S, BATCH)
     control.retry_failed([ENCODE, REPAIR], FAILED_S, BATCH)
-    _owe_scans(here)
+    if is_permitted:
+        retired.forget(config().jobs.trash_s, PAGE)
+        _owe_scans(here)
 
 
 def _abandoned() -> Iterator[str | None]:
@@ -198,6 +202,10 @@ def _scan(drive: int, cursor: Any, here: Storage) -> Iterator[Step]:
         return
     try:
         while page := run(garbage.page_of_names(store, ShardName.parse(after) if after else None)):
+            if not holds.may_collect(drive):
+                raise NotYet(
+                    "the drive may have data that the database lacks", after_s=AGAIN_AFTER_S
+                )
             strangers = orphans.among(drive, page)
             orphans.retire(drive, run(garbage.untouched(store, strangers, ORPHAN_AGE_S)))
             done, after = done + len(page), str(ShardName(*page[-1]))

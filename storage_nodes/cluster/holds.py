@@ -1,0 +1,84 @@
+"""Whether collection is held because drives have, or may have, data that the database lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any
+
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
+from storage_nodes.models import Drive, DriveCoverage
+
+State = DriveCoverage.State
+
+
+@dataclass(frozen=True)
+class Hold:
+    """`ahead` drives have newer data. `unverified` ones were away during a recovery."""
+
+    ahead: list[int]
+    unverified: list[int]
+
+    def __bool__(self) -> bool:
+        return bool(self.ahead or self.unverified)
+
+    @property
+    def problem(self) -> str:
+        if self.ahead:
+            cause = f"The database is older than the data on {_listed(self.ahead)}."
+        elif self.unverified:
+            cause = f"The last recovery could not see {_listed(self.unverified)}."
+        else:
+            return ""
+        return f"{cause} Nothing is collected or purged."
+
+    @property
+    def fix(self) -> str:
+        if self.ahead:
+            return "Run `objstore reconcile` to take that data in."
+        if self.unverified:
+            return "Start the missing hosts, or remove them or their drives if they are lost."
+        return ""
+
+    def to_dict(self) -> dict[str, Any]:
+        return {
+            "held": bool(self),
+            "drives_ahead": self.ahead,
+            "drives_unverified": self.unverified,
+            "reason": f"{self.problem} {self.fix}".strip(),
+        }
+
+
+def current() -> Hold:
+    """The drives in doubt. Removed ones do not count."""
+    rows = DriveCoverage.objects.exclude(drive__state=Drive.State.REMOVED).order_by("pk")
+    states = list(rows.exclude(state=State.COVERED).values_list("pk", "state"))
+    return Hold(
+        ahead=[drive for drive, state in states if state == State.AHEAD],
+        unverified=[drive for drive, state in states if state == State.UNVERIFIED],
+    )
+
+
+def refuse_to_give_up(drives: Collection[int]) -> None:
+    """Raises `InvalidRequest` if removing these drives would end the hold on their newer data."""
+    if ahead := [drive for drive in current().ahead if drive in drives]:
+        raise InvalidRequest(
+            f"The database lacks newer data on {_listed(ahead)}. Run `objstore reconcile` first,"
+            " or use --force to give that data up."
+        )
+
+
+def is_compared() -> bool:
+    """Whether the running server has compared itself with any drive."""
+    return bool(statements.one("SELECT history_is_compared()"))
+
+
+def may_collect(drive: int | None = None) -> bool:
+    """Whether this server has compared itself with that drive, or any, and none is in doubt."""
+    return bool(statements.one("SELECT may_collect(%s::integer)", drive))
+
+
+def _listed(drives: list[int]) -> str:
+    return f"{counted(len(drives), 'drive')} ({', '.join(map(str, drives))})"

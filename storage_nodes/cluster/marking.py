@@ -1,0 +1,133 @@
+"""Compares the drives' history marks with the database, advances them, and permits removals.
+
+The health loop calls this with the answers of each poll.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from typing import Any
+from uuid import UUID
+
+import msgspec
+from psycopg.types.json import Jsonb
+
+from objstore_core.base.clock import monotonic
+from objstore_core.base.db.pools import MISC, Lanes
+from objstore_core.base.errors import StoreError
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
+from storage_nodes.node.history_mark import PERMISSION_S, Mark, MarkRequest
+from storage_nodes.stores.http import HttpNode, HttpShardStore
+
+log = logging.getLogger(__name__)
+
+# Each new mark costs a drive two fsyncs.
+ADVANCE_EVERY_S = 2.0
+_COMPARE = "SELECT history_compare(%s)"
+
+
+class _Verdict(msgspec.Struct):
+    mark: Mark
+    may_remove: bool
+    covered: set[UUID]
+    unverified: dict[UUID, int]
+
+
+class Marker:
+    """Belongs to one event loop."""
+
+    def __init__(self, lanes: Lanes) -> None:
+        self._lanes = lanes
+        self._advanced_at = 0.0
+        self._may_remove = True
+        # A drive that hangs must hold up neither the other drives nor the next poll.
+        self._sending: dict[UUID, asyncio.Task[None]] = {}
+
+    async def round(self, answers: Sequence[tuple[HttpNode, Any]]) -> None:
+        """`answers` are those of `HttpNode.drives`."""
+        drives = {
+            UUID(line["uuid"]): (node, line)
+            for node, answer in answers
+            for line in answer["drives"]
+            if line["uuid"] and line["state"] != "gone"
+        }
+        seen = {
+            uuid: {"uuid": str(uuid), "mark": line.get("mark"), "takes_marks": _takes_marks(line)}
+            for uuid, (_, line) in drives.items()
+        }
+        verdict = await self._compare(seen)
+        if returned := verdict.unverified.keys() & drives.keys():
+            for uuid in returned:
+                store = HttpShardStore(uuid, drives[uuid][0])
+                seen[uuid]["has_newer_journal"] = await _has_newer_journal(
+                    store, verdict.unverified[uuid]
+                )
+            verdict = await self._compare(seen)
+        if self._may_remove and not verdict.may_remove:
+            log.error("Collection is held: drives may have newer data; see `objstore status`")
+        self._may_remove = verdict.may_remove
+        is_due = monotonic() - self._advanced_at >= ADVANCE_EVERY_S
+        self._sending = {uuid: task for uuid, task in self._sending.items() if not task.done()}
+        for uuid, (node, line) in drives.items():
+            if uuid not in self._sending and _needs_news(uuid, line, verdict, is_due):
+                self._advanced_at = monotonic()
+                self._sending[uuid] = asyncio.create_task(_send(node, uuid, line, verdict))
+
+    async def close(self) -> None:
+        for task in self._sending.values():
+            task.cancel()
+        await asyncio.gather(*self._sending.values(), return_exceptions=True)
+
+    async def _compare(self, seen: dict[UUID, dict[str, Any]]) -> _Verdict:
+        [(found,)] = await self._lanes.fetch(
+            MISC, _COMPARE, (Jsonb(list(seen.values())),), writes=True
+        )
+        return msgspec.convert(found, _Verdict)
+
+
+def _takes_marks(line: dict[str, Any]) -> bool:
+    """An earlier release has no marks, and a fenced drive neither writes nor removes anything."""
+    return "mark" in line and line["state"] != "fenced"
+
+
+def _needs_news(uuid: UUID, line: dict[str, Any], verdict: _Verdict, is_due: bool) -> bool:
+    if not _takes_marks(line):
+        return False
+    permitted_s = line["may_remove_s"]
+    if uuid not in verdict.covered:
+        return bool(permitted_s != 0)
+    mark = msgspec.convert(line["mark"], Mark | None)
+    if mark is None or mark.history != verdict.mark.history or (is_due and mark != verdict.mark):
+        return True
+    return bool(permitted_s < PERMISSION_S / 2 if verdict.may_remove else permitted_s > 0)
+
+
+async def _send(node: HttpNode, uuid: UUID, line: dict[str, Any], verdict: _Verdict) -> None:
+    new = verdict.mark if uuid in verdict.covered else None
+    seen = msgspec.convert(line["mark"], Mark | None)
+    body = MarkRequest(seen=seen, mark=new, may_remove=verdict.may_remove)
+    try:
+        await node.ask(
+            "POST",
+            f"/drives/{uuid}/mark",
+            operation="mark",
+            subject=str(uuid),
+            body=msgspec.json.encode(body),
+        )
+    except StoreError as error:
+        log.debug("Failed to mark a drive", extra={"drive": str(uuid), "why": str(error)})
+
+
+async def _has_newer_journal(store: HttpShardStore, known: int) -> bool | None:
+    """None if the drive cannot be listed."""
+    try:
+        return any([is_unknown(name, known) async for name in store.journal_names()])
+    except StoreError:
+        return None
+
+
+def is_unknown(name: JournalName, known: int) -> bool:
+    """Whether the file is newer than those that a recovery knew, which went on a year above."""
+    return known < name.number <= known + NUMBERS_OF_A_YEAR

@@ -1,0 +1,76 @@
+"""The histories that the database contains, and how its drives compare with them.
+
+The functions in `sql/history.sql` and the recovery commands write these rows.
+"""
+
+from __future__ import annotations
+
+from django.db import models
+from django.db.models.functions import Now
+
+
+class DatabaseHistory(models.Model):
+    """One run of a primary database, from a start, a promotion or a recovery to the next."""
+
+    id = models.UUIDField(primary_key=True)
+    number = models.BigIntegerField(help_text="Ascends from each history to its successor")
+    cause = models.TextField(help_text="start, rebuild, restore, standby or reconcile")
+    server = models.TextField()
+    is_current = models.BooleanField()
+    position = models.BigIntegerField(
+        help_text="The transaction up to which this database accounts for the history"
+    )
+    first_change = models.BigIntegerField()
+    lineage = models.UUIDField(null=True, help_text="The journal's lineage when it began")
+    began = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "database_history"
+        verbose_name_plural = "database histories"
+
+    def __str__(self) -> str:
+        return f"{self.number} ({self.cause})"
+
+
+class DriveCoverage(models.Model):
+    """Whether the database accounts for everything that was written to a drive."""
+
+    class State(models.TextChoices):
+        COVERED = "covered"
+        AHEAD = "ahead"
+        UNVERIFIED = "unverified"
+
+    drive = models.OneToOneField(
+        "storage_nodes.Drive", models.CASCADE, primary_key=True, db_constraint=False
+    )
+    state = models.TextField(choices=State.choices)
+    history = models.UUIDField(null=True, help_text="The history that last compared the drive")
+    lineage = models.UUIDField(
+        null=True, help_text="The journal in the mark of a drive that is ahead"
+    )
+    journal_number = models.BigIntegerField(
+        null=True, help_text="The last journal file known to the recovery that missed the drive"
+    )
+
+    class Meta:
+        db_table = "drive_coverage"
+
+    def __str__(self) -> str:
+        return f"{self.drive_id}: {self.state}"
+
+
+class DivergedRow(models.Model):
+    """What a recovery changed or found, kept while a drive may return with another history."""
+
+    id = models.BigAutoField(primary_key=True)
+    history = models.UUIDField(help_text="The history that the recovery began")
+    table_name = models.TextField()
+    key = models.JSONField()
+    operation = models.TextField()
+    digests = models.JSONField(null=True, help_text="Of each column, if the operation is `base`")
+
+    class Meta:
+        db_table = "diverged_row"
+
+    def __str__(self) -> str:
+        return f"{self.table_name} {self.key}"

@@ -1,0 +1,122 @@
+-- Which histories this database contains, and whether it covers what its drives hold.
+-- See docs/adr/0031-recovery.md.
+
+-- history_begin: end the current history and begin the next. The end is a journaled change, so the
+-- journal has the final position of every history but the last.
+CREATE OR REPLACE FUNCTION history_begin(the_cause text) RETURNS database_history LANGUAGE plpgsql AS $$
+DECLARE
+    parent database_history;
+    first_id bigint;
+    begun database_history;
+BEGIN
+    SELECT * INTO parent FROM database_history WHERE is_current;
+    IF the_cause = 'start' AND FOUND THEN
+        -- Clients may have written before anybody noticed the start.
+        SELECT min(id) INTO first_id FROM change
+         WHERE xid > parent.position::text::xid8 AND at >= pg_postmaster_start_time();
+    END IF;
+    UPDATE database_history SET is_current = false WHERE is_current;
+    INSERT INTO database_history (id, number, cause, server, is_current, position, first_change, lineage)
+    VALUES (gen_random_uuid(), (SELECT coalesce(max(number), 0) + 1 FROM database_history), the_cause,
+            history_server(), true, 0, coalesce(first_id, nextval('change_id_seq')),
+            (SELECT lineage FROM journal_state))
+    RETURNING * INTO begun;
+    RETURN begun;
+END
+$$;
+
+-- history_server: differs after every start and promotion, either of which may be that of an old copy.
+CREATE OR REPLACE FUNCTION history_server() RETURNS text LANGUAGE sql AS $$
+    SELECT journal_origin() || '/' || extract(epoch FROM pg_postmaster_start_time())
+$$;
+
+-- history_current: the history of the running server. It holds a lock until the transaction ends.
+CREATE OR REPLACE FUNCTION history_current() RETURNS database_history LANGUAGE plpgsql AS $$
+DECLARE
+    current database_history;
+BEGIN
+    PERFORM pg_advisory_xact_lock(x'0B7EC8'::integer);
+    SELECT * INTO current FROM database_history WHERE is_current AND server = history_server();
+    IF NOT FOUND THEN
+        current := history_begin('start');
+    END IF;
+    RETURN current;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION history_covers(mark jsonb) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT mark IS NULL OR EXISTS (
+        SELECT FROM database_history
+         WHERE id = (mark ->> 'history')::uuid AND position >= (mark ->> 'position')::bigint)
+$$;
+
+-- history_is_in_doubt: a drive has, or may have, data that this database lacks.
+CREATE OR REPLACE FUNCTION history_is_in_doubt() RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (SELECT FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+                    WHERE c.state <> 'covered' AND d.state <> 'removed')
+$$;
+
+-- history_is_compared: this server has compared itself with that drive, or with NULL with any.
+-- That is not asked of a database whose dispatchers have never compared anything.
+CREATE OR REPLACE FUNCTION history_is_compared(the_drive integer DEFAULT NULL) RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT NOT EXISTS (SELECT FROM drive_coverage) OR EXISTS (
+        SELECT FROM drive_coverage c JOIN database_history h ON h.id = c.history
+         WHERE h.is_current AND h.server = history_server() AND c.drive_id = coalesce(the_drive, c.drive_id))
+$$;
+
+-- may_collect: whether files may be removed from that drive, or with NULL from any drive or tier.
+CREATE OR REPLACE FUNCTION may_collect(the_drive integer DEFAULT NULL) RETURNS boolean LANGUAGE sql AS $$
+    SELECT NOT history_is_in_doubt() AND history_is_compared(the_drive)
+$$;
+
+-- history_compare: record how the drives' marks compare with this database, and advance its position.
+-- `seen` has the `uuid`, `mark` and `takes_marks` of each drive, and `has_newer_journal` if its journal was listed.
+-- The result has the mark for the covered drives, and what to list on each unverified one.
+CREATE OR REPLACE FUNCTION history_compare(seen jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+    current database_history := history_current();
+    newest bigint;
+BEGIN
+    IF EXISTS (SELECT FROM jsonb_to_recordset(seen) AS s (mark jsonb)
+                WHERE (s.mark ->> 'history')::uuid = current.id AND NOT history_covers(s.mark)) THEN
+        -- A virtual machine was reverted with its memory. It must not catch up with the marks.
+        current := history_begin('start');
+    END IF;
+    INSERT INTO drive_coverage AS known (drive_id, state, history, lineage)
+    SELECT d.id, verdict.state, current.id,
+           CASE WHEN verdict.state = 'ahead' THEN (s.mark ->> 'lineage')::uuid END
+      FROM jsonb_to_recordset(seen) AS s (uuid uuid, mark jsonb, has_newer_journal boolean)
+      JOIN drive d ON d.uuid = s.uuid LEFT JOIN drive_coverage c ON c.drive_id = d.id,
+      LATERAL (SELECT CASE
+          WHEN NOT history_covers(s.mark) OR c.state = 'ahead' OR s.has_newer_journal THEN 'ahead'
+          WHEN c.state = 'unverified' AND s.has_newer_journal IS NULL THEN 'unverified'
+          ELSE 'covered' END AS state) verdict
+     WHERE verdict.state IS DISTINCT FROM c.state OR c.history IS DISTINCT FROM current.id
+        ON CONFLICT (drive_id) DO UPDATE
+        SET state = excluded.state, history = excluded.history, lineage = excluded.lineage;
+
+    -- A transaction that is still open must not keep the marks behind those that have committed.
+    SELECT xid::text::bigint INTO newest FROM change c
+     WHERE c.xid < pg_snapshot_xmax(pg_current_snapshot()) ORDER BY c.xid DESC, c.id DESC LIMIT 1;
+    -- Whoever hands out a position writes it, and so waits until the standbys have it.
+    IF newest > current.position OR EXISTS (
+        SELECT FROM jsonb_to_recordset(seen) AS s (uuid uuid, mark jsonb, takes_marks boolean)
+          JOIN drive d ON d.uuid = s.uuid JOIN drive_coverage c ON c.drive_id = d.id
+         WHERE s.takes_marks AND c.state = 'covered'
+           AND s.mark @> jsonb_build_object('history', current.id, 'position', current.position) IS NOT TRUE
+    ) THEN
+        UPDATE database_history SET position = greatest(position, newest) WHERE id = current.id
+        RETURNING * INTO current;
+    END IF;
+    RETURN jsonb_build_object(
+        'mark', jsonb_build_object('history', current.id, 'position', current.position) || coalesce((
+            SELECT jsonb_build_object('lineage', lineage, 'journaled', xid::text::bigint) FROM journal_state
+             WHERE snapshot IS NOT NULL AND origin = journal_origin()), '{}'),
+        'may_remove', NOT history_is_in_doubt(),
+        'covered', ARRAY(SELECT d.uuid FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+                          WHERE c.history = current.id AND c.state = 'covered' AND d.state <> 'removed'),
+        'unverified', (SELECT coalesce(jsonb_object_agg(d.uuid, c.journal_number), '{}')
+                         FROM drive_coverage c JOIN drive d ON d.id = c.drive_id WHERE c.state = 'unverified'));
+END
+$$;

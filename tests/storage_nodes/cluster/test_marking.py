@@ -1,0 +1,162 @@
+"""A real node removes files only for a database that covers its drives' marks."""
+
+import json
+import shutil
+from contextlib import asynccontextmanager
+from uuid import UUID, uuid4
+
+import pytest
+
+from objstore_core.base.config import config
+from objstore_core.base.db.pools import Lanes
+from objstore_core.base.errors import RemovalHeld
+from storage_nodes.cluster.health import Health
+from storage_nodes.formats.shard_name import JournalName, ShardName
+from storage_nodes.node import history_mark
+from storage_nodes.node.disk import CWD, Disk, OwnedFd
+from tests.support.nodes import eventually, make_known, running_node
+from tests.support.repository import REPOSITORY
+
+pytestmark = pytest.mark.cluster
+SHARD = ShardName(UUID(int=7), 1, 0)
+
+
+@pytest.fixture
+def node():
+    with running_node(drives=2) as running:
+        yield running
+
+
+class Watched:
+    def __init__(self, node, rows, health):
+        self.node, self.rows, self.health = node, rows, health
+        self.stores = [node.http(0), node.http(1)]
+
+    async def until(self, question, answer):
+        async def after_a_round():
+            await self.health.round()
+            return await question()
+
+        await eventually(after_a_round, answer)
+
+    async def removable(self):
+        """For each drive, whether it is marked and purges its trash when asked."""
+        found = []
+        for store, path in zip(self.stores, self.node.paths, strict=True):
+            try:
+                await store.empty_trash(3600.0)
+            except RemovalHeld:
+                found.append(False)
+            else:
+                found.append((path / history_mark.FILE).exists() or None)
+        return found
+
+    def states(self):
+        listed = (
+            "SELECT c.state FROM drive_coverage c JOIN drive d ON d.id = drive_id ORDER BY path"
+        )
+        return [state for (state,) in self.rows.execute(listed)]
+
+    def may_collect(self):
+        return self.rows.execute("SELECT may_collect()").fetchone()[0]
+
+    async def publish(self, number, name):
+        file = await self.stores[number].create(name, purpose="shard", header=b"x")
+        await file.publish()
+
+    def restart_with(self, number, content):
+        self.node.stop()
+        (self.node.paths[number] / history_mark.FILE).write_text(content)
+        self.node.start()
+
+
+@asynccontextmanager
+async def watched(node, rows):
+    make_known(rows, node)
+    lanes = Lanes(config().database, misc=1)
+    made = Watched(node, rows, Health(lanes, config(), node.key))
+    try:
+        yield made
+    finally:
+        for one in (*made.stores, made.health, lanes):
+            await one.close()
+
+
+def mark_of(path):
+    return json.loads((path / history_mark.FILE).read_text())
+
+
+async def test_marks_follow_the_database_and_a_restarted_node_waits_for_permission(node, rows):
+    async with watched(node, rows) as it:
+        await it.until(it.removable, [True, True])
+        [(xid,)] = rows.execute(
+            "INSERT INTO change (kind, body) VALUES ('test', '{}') RETURNING xid::text::bigint"
+        )
+
+        async def are_advanced():
+            return all(mark_of(path)["position"] >= xid for path in node.paths)
+
+        await it.until(are_advanced, True)
+        node.stop()
+        node.start()
+
+        assert await it.removable() == [False, False]
+        await it.until(it.removable, [True, True])
+        assert it.may_collect()
+
+
+@pytest.mark.parametrize("newer", ["position", "history", "damaged"])
+async def test_one_drive_that_is_ahead_holds_removals_on_all(node, rows, newer):
+    async with watched(node, rows) as it:
+        await it.until(it.removable, [True, True])
+        await it.publish(1, SHARD)
+        await it.health.close()
+        mark = mark_of(node.paths[0])
+        content = {
+            "position": json.dumps(mark | {"position": mark["position"] + 10**6}),
+            "history": json.dumps(mark | {"history": str(uuid4())}),
+            "damaged": "{",
+        }[newer]
+        it.restart_with(0, content)
+        rows.execute("INSERT INTO change (kind, body) VALUES ('test', '{}')")
+
+        async def is_the_other_advanced():
+            return mark_of(node.paths[1]) != mark
+
+        await it.until(is_the_other_advanced, True)
+
+        assert it.states() == ["ahead", "covered"]
+        assert not it.may_collect()
+        assert await it.removable() == [False, False]
+        with pytest.raises(RemovalHeld):
+            await it.stores[1].trash(SHARD)
+        assert (node.paths[0] / history_mark.FILE).read_text() == content
+
+
+@pytest.mark.parametrize(("number", "state"), [(5, "covered"), (6, "ahead")])
+async def test_a_drive_that_a_recovery_missed_is_judged_by_its_journal_too(
+    node, rows, number, state
+):
+    async with watched(node, rows) as it:
+        await it.publish(0, JournalName(number, 1, "jrn"))
+        rows.execute(
+            "INSERT INTO drive_coverage (drive_id, state, journal_number)"
+            " SELECT id, 'unverified', 5 FROM drive"
+        )
+        assert not it.may_collect()
+
+        await it.until(it.removable, [state == "covered"] * 2)
+
+        assert it.states() == [state, "covered"]
+
+
+def test_a_mark_of_version_1_is_read(tmp_path):
+    shutil.copy(REPOSITORY / "tests/golden/history-mark-1.json", tmp_path / history_mark.FILE)
+    root = OwnedFd(Disk().open_folder(str(tmp_path), root=CWD))
+
+    assert history_mark.read(root.fd) == history_mark.Mark(
+        history=UUID("6f1c1d0e-52b7-4f0b-9a63-0d1f6c1f3a11"),
+        position=7312,
+        lineage=UUID("b0a6f9a4-3c55-4b0e-8f0e-5a0c7e9d2c42"),
+        journaled=7309,
+    )
