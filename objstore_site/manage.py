@@ -25,7 +25,7 @@ from objstore_site.running import reach_running_store
 # What needs no database.
 OFFLINE = {
     "help", "check", "makemigrations", "diffsettings", "collectstatic", "findstatic",
-    "s3_compatibility", "doctor", "backup", "status", "completion",
+    "reconcile", "s3_compatibility", "doctor", "backup", "status", "completion",
 }  # fmt: skip
 # What is for a store that does not run: it brings its own database.
 STOPPED = {"rebuild"}

@@ -66,6 +66,7 @@ class Outcome:
 
     shards_from_trash: int = 0
     shards_to_repair: int = 0
+    files_quarantined: int = 0
     unreadable_count: int = 0
     # The first `MAX_LISTED`, each with bucket, key and version_id.
     unreadable: list[dict[str, Any]] = field(default_factory=list)
@@ -75,6 +76,11 @@ class Outcome:
     collection_paused: bool = False
     notes: list[str] = field(default_factory=list)
 
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether the data of some object was not found, or could not be looked for."""
+        return bool(self.unreadable_count or self.tiers_unreachable)
+
 
 def trash_horizon(directories: Sequence[Directory]) -> datetime | None:
     """The drives have all data for any time after this one. None if they have purged nothing."""
@@ -82,8 +88,17 @@ def trash_horizon(directories: Sequence[Directory]) -> datetime | None:
     return datetime.fromtimestamp(max(times), UTC) if times else None
 
 
-def reconcile(connection: Connection, directories: Sequence[Directory]) -> Outcome:
-    """The steps after a restore, in one transaction. No part of the store may be running."""
+def reconcile(
+    connection: Connection,
+    directories: Sequence[Directory],
+    *,
+    quarantine: bool = False,
+    may_pause: bool = True,
+) -> Outcome:
+    """The steps after a restore, in one transaction. No part of the store may be running.
+
+    With `quarantine`, files that the database does not know are kept there.
+    """
     drives.survey(directories)
     report = Report()
     with connection.transaction():
@@ -95,13 +110,14 @@ def reconcile(connection: Connection, directories: Sequence[Directory]) -> Outco
             " error = '', wal_error = '', maintained = NULL, created = now()"
         )
         shards = Reconciler(connection, directories, report)
-        segments = shards.after_restore()
+        segments = shards.after_restore(quarantine=quarantine)
         trashed = [name.epoch for directory in directories for name in directory.trashed]
         newest_epoch = max([shards.newest_epoch, *trashed])
         connection.execute(_SKIP_EPOCHS, (newest_epoch, _EPOCH_MARGIN))
         outcome = Outcome(
             shards_from_trash=report.shards_restored,
             shards_to_repair=report.shards_missing,
+            files_quarantined=len(report.quarantined),
             drives_missing=report.drives_missing,
             notes=[note.replace("in the journal", "in the backup") for note in report.notes],
         )
@@ -113,7 +129,7 @@ def reconcile(connection: Connection, directories: Sequence[Directory]) -> Outco
             outcome.unreadable_count = count
         outcome.broken_uploads = connection.execute(_BROKEN_UPLOADS, (segments,)).fetchall()[0][0]
         # What the database does not know of may be the only copy of what it cannot read.
-        if outcome.unreadable_count or outcome.tiers_unreachable:
+        if may_pause and outcome.is_incomplete:
             outcome.collection_paused = True
             for family in (COLLECT, COLLECT_REMOTE):
                 connection.execute(_PAUSE, (family.name,))

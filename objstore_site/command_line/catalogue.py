@@ -56,6 +56,7 @@ GROUPS = {
         "keys": "Export, import and rotate the master and node keys",
         "backup": "Create, verify and restore database backups",
         "rebuild": "Rebuild a lost database from the drives",
+        "reconcile": "Take in data that is newer than the database",
         "flush_journal": "Copy all metadata changes to the drives now",
     },
     "Set-up and help": {

@@ -133,6 +133,12 @@ def undo_replacement(site: Site) -> None:
     replace_durably(site.directory / _REPLACING, "")
 
 
+def former(site: Site) -> Path | None:
+    """Where the previous data directory is while `replace_database` fills the new one."""
+    record = _replacement(site)
+    return record[0] if record else None
+
+
 def _replacement(site: Site) -> tuple[Path | None, int | None] | None:
     try:
         record = json.loads((site.directory / _REPLACING).read_text() or "null")

@@ -23,7 +23,7 @@ from objstore_site.failover.site import Site
 from objstore_site.hosts import maintenance, membership, network, removal, shared_settings
 from objstore_site.keys import cluster_password
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup
+from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, FromOwnCopy
 from storage_nodes.cluster import restarts
 from storage_nodes.models import Drive
 
@@ -88,7 +88,7 @@ def _declare_recover(command: NounCommand) -> None:
         "--from",
         dest="source",
         choices=(recovery.STANDBY, recovery.JOURNAL, recovery.BACKUP),
-        help="default: this host's standby if it is up to date, and otherwise the journal",
+        help="default: this host's standby if it has one, and otherwise the journal",
     )
     verb.add_argument(
         "--yes", action="store_true", help="confirm that the hosts that do not answer are stopped"
@@ -203,19 +203,30 @@ def _recover(options: Options) -> Answer:
         if chosen == recovery.STANDBY and (current_at := survey.site.recorded_time("current")):
             when = datetime.fromtimestamp(current_at, UTC)
             plan.append(f"Its copy was last known to be current at {when:%Y-%m-%d %H:%M:%S} UTC.")
+        if chosen != recovery.JOURNAL:
+            plan.append("It would be rolled forward from the journal on the drives that answer.")
+        if survey.missing:
+            plan.append(
+                "What only the missing hosts have stays unavailable until they return and"
+                " `objstore reconcile` takes it in."
+            )
         raise CommandError(" ".join(filter(None, [*plan, objection, survey.precautions])))
     flags = [name for name in ("accept_gaps", "without_keys") if options[name]]
-    backup = FromBackup()
-    sources: dict[str, recovery.Source | None] = {
-        recovery.STANDBY: None,
+    if chosen == recovery.STANDBY and not survey.has_own_copy:
+        raise CommandError("This host has no copy of the database.")
+    backup = FromBackup(accept_gaps=options["accept_gaps"])
+    gaps = ["--accept-gaps"] if options["accept_gaps"] else []
+    own = FromOwnCopy(options=["--from-standby", *gaps])
+    sources: dict[str, recovery.Source] = {
+        recovery.STANDBY: own,
         recovery.JOURNAL: recovery.from_journal([f"--{one.replace('_', '-')}" for one in flags]),
         recovery.BACKUP: backup,
     }
     roster = recovery.recover(survey, sources[chosen], _say)
-    if backup.report:
-        _say(backup.report)
+    if report := backup.report or own.report:
+        _say(report)
     missing = [host.name for host in survey.missing]
-    if backup.found_damage:
+    if backup.found_damage or own.found_damage:
         raise CommandError(
             "The database is recovered, but not all of its objects were found.",
             returncode=DAMAGE_FOUND,

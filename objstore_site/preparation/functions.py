@@ -17,6 +17,7 @@ from django.apps import apps
 from django.db import ProgrammingError, connection, transaction
 from django.db.backends.utils import CursorWrapper
 
+from objstore_core.base.db.conninfo import Connection
 from storage_nodes.journal import registry, triggers
 
 # Any number: whoever installs is alone in doing so.
@@ -52,6 +53,12 @@ def are_installed() -> bool:
             return bool(cursor.fetchone() == (_version(),))
     except ProgrammingError:
         return False
+
+
+def are_installed_in(other: Connection) -> bool:
+    """The same for a database that is not the configured one."""
+    [(is_known,)] = other.execute("SELECT to_regproc('functions_version') IS NOT NULL")
+    return is_known and other.execute("SELECT functions_version()").fetchone() == (_version(),)
 
 
 def _files() -> list[Path]:

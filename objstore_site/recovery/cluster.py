@@ -1,24 +1,32 @@
-"""Restoring a backup as the database of a whole cluster, by way of `cluster recover`."""
+"""A backup or this host's own copy as the database of a whole cluster, by `cluster recover`."""
 
 from __future__ import annotations
 
+import os
+import shutil
 import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from objstore_core.base.errors import BackupError
+from objstore_core.base.config import environment
+from objstore_core.base.errors import BackupError, InvalidRequest
 from objstore_core.base.isolation import python_command
-from objstore_features.backup import catalog
+from objstore_features.backup import catalog, scratch
 from objstore_features.backup.destinations.opening import find_backups
+from objstore_features.backup.postgres.data_directory import standalone
+from objstore_site.failover import data_directory
 from objstore_site.failover.site import Site
+from objstore_site.local.postgres import EmbeddedPostgres
 from objstore_site.recovery.lost_database import Survey
-from objstore_site.recovery.restore import Restored
+from objstore_site.recovery.restore import Restored, consequence
 from storage_nodes.node import trash
 
 # The database was restored, but the data of some objects was not found.
 DAMAGE_FOUND = 3
+# Replay the WAL that the directory has, and then take connections on a new timeline.
+_PROMOTION = {"restore_command": "false", "hot_standby": "off"}
 
 
 @dataclass(kw_only=True)
@@ -29,6 +37,8 @@ class FromBackup:
     backup_id: str | None = None
     # Hosts that run `objstore rebuild --serve` instead of `objstore run`.
     served: Sequence[str] = ()
+    restore_access: bool = False
+    accept_gaps: bool = False
     as_json: bool = False
     report: str = ""
     found_damage: bool = False
@@ -44,6 +54,7 @@ class FromBackup:
             restored_to=self.to or entry.until,
             trash_reaches_back_to=datetime.fromtimestamp(purged, UTC) if purged else None,
             data_directory=survey.site.home.database,
+            warning=consequence(self.to, self.restore_access),
         )
 
     def __call__(self, site: Site, nodes: Sequence[str]) -> None:
@@ -53,8 +64,68 @@ class FromBackup:
         command += [f"--node={node}" for node in [*nodes, *self.served]]
         command += [f"--to={self.to.isoformat()}"] if self.to else []
         command += [f"--backup={self.backup_id}"] if self.backup_id else []
+        command += ["--restore-access"] if self.restore_access else []
+        command += ["--accept-gaps"] if self.accept_gaps else []
         command += ["--json"] if self.as_json else []
         done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
         if done.returncode not in (0, DAMAGE_FOUND):
             raise BackupError("The restore failed; the cluster is as it was.")
         self.report, self.found_damage = done.stdout.strip(), done.returncode == DAMAGE_FOUND
+
+
+@dataclass(kw_only=True)
+class FromOwnCopy:
+    """A source for `recover`: a copy of this host's data directory, reconciled with the drives."""
+
+    # For `objstore reconcile`.
+    options: Sequence[str] = ()
+    report: str = ""
+    found_damage: bool = False
+
+    def __call__(self, site: Site, nodes: Sequence[str]) -> None:
+        data, former = site.home.database, data_directory.former(site)
+        if former is None:
+            raise InvalidRequest("This host has no copy of the database.")
+        _copy_for_promotion(former, data)
+        server = EmbeddedPostgres(
+            data, site.postgres_sockets, log=site.home.logs / "postgresql.log", settings=_PROMOTION
+        )
+        server.start()
+        try:
+            command = [*python_command("objstore_site.manage"), "reconcile", *self.options]
+            command += [f"--node={node}" for node in nodes]
+            variables = environment({"DATABASE_URL": server.url()})
+            done = subprocess.run(
+                command, env=variables, stdout=subprocess.PIPE, text=True, check=False
+            )
+        finally:
+            server.stop()
+        if done.returncode not in (0, DAMAGE_FOUND):
+            raise InvalidRequest("The recovery failed; the cluster is as it was.")
+        self.report, self.found_damage = done.stdout.strip(), done.returncode == DAMAGE_FOUND
+
+
+def flush_journal() -> None:
+    """Before a running cluster pauses, so that the journal has its last revocations and locks."""
+    command = [*python_command("objstore_site.manage"), "flush_journal"]
+    subprocess.run(command, capture_output=True, check=False)
+
+
+def _copy_for_promotion(former: Path, data: Path) -> None:
+    """The original stays as it is, so that a recovery that fails has changed nothing."""
+    data, former = data.resolve(), former.resolve()
+    size_bytes = sum(file.lstat().st_size for file in former.rglob("*"))
+    scratch.require_space(
+        data if data.exists() else data.parent, size_bytes, "a copy of the database"
+    )
+    done = subprocess.run(
+        ["cp", "-aT", "--reflink=auto", former, data], capture_output=True, text=True, check=False
+    )
+    if done.returncode:
+        raise InvalidRequest(f"The database cannot be copied: {done.stderr.strip()}")
+    (data / "postmaster.pid").unlink(missing_ok=True)
+    for slot in (data / "pg_replslot").iterdir():
+        shutil.rmtree(slot)
+    with standalone(data):
+        (data / "recovery.signal").touch(mode=0o644)
+    os.sync()

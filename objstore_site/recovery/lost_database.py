@@ -32,8 +32,6 @@ from objstore_site.local.waiting import NotInTime, wait_until
 
 STANDBY, JOURNAL, BACKUP = "standby", "journal", "backup"
 _PAUSED_WITHIN_S = 240.0
-# A standby that fell behind this long before the primary was last seen is older than the journal.
-_STANDBY_MARGIN_S = 10.0
 # The pause must win over revisions that hosts which are down have seen.
 _REVISION_LEAD = 1000
 
@@ -106,9 +104,8 @@ class Survey:
         return False
 
     def best_source(self) -> str:
-        """This host's own copy of the database if it is current, and otherwise the journal."""
-        is_current = self._is_current(self.site.recorded_time("current"))
-        return STANDBY if is_current and self.has_own_copy else JOURNAL
+        """This host's own copy, which is rolled forward if it is old, or else the journal."""
+        return STANDBY if self.has_own_copy else JOURNAL
 
     def objection(self) -> str:
         """Why a recovery on this host would lose more than necessary; empty if it would not."""
@@ -130,19 +127,16 @@ class Survey:
                 f"The members {', '.join(left)} are a majority. While they run, they choose a"
                 " primary that has every commit; see logs/patroni.log if they do not."
             )
-        if self.best_source() == JOURNAL:
-            for host in roster.members:
-                if host.name in others and self._is_current(others[host.name].current_at):
-                    return f"{host.name} has a current copy of the database. Run this there."
+        own = data_directory.position(site) if self.has_own_copy else (0, 0)
+        positions = {
+            host.name: (others[host.name].wal_timeline, others[host.name].wal_lsn)
+            for host in roster.members
+            if host.name in others
+        }
+        best = max(positions, key=lambda name: positions[name], default=None)
+        if best is not None and positions[best] > own:
+            return f"{best} has a newer copy of the database. Run this there."
         return ""
-
-    def _is_current(self, current_at: float) -> bool:
-        seen_at = max(
-            self.site.recorded_time("primary-seen"),
-            *(report.primary_seen_at for report in self.reports.values()),
-            1.0 + _STANDBY_MARGIN_S,
-        )
-        return current_at > seen_at - _STANDBY_MARGIN_S
 
     @property
     def has_own_copy(self) -> bool:

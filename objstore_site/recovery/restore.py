@@ -20,13 +20,16 @@ from objstore_features.backup.postgres import recovery
 from objstore_site.local import privileges
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.recovery import procedure
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
 
 ACCESS_WARNING = (
     "Access goes back too: keys, tokens and permissions that were revoked after that time work"
-    " again, and later object locks and legal holds are lifted. Repeat those changes."
+    " again. Later object locks and legal holds stay."
 )
+PROTECTION_STAYS = "Access, object locks and legal holds stay as they are now."
+ROLLS_FORWARD = "It is then rolled forward from the journal."
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES (%s, 'backup.restore', %s, %s)"
 
 
@@ -42,7 +45,8 @@ class Restored:
     old_data_directory: Path | None = None
     outcome: reconcile.Outcome | None = None
     drives_refused: dict[str, str] = field(default_factory=dict)
-    warning: str = ACCESS_WARNING
+    warning: str = ""
+    recovered: procedure.Result = field(default_factory=procedure.Result)
 
 
 def open_drives(
@@ -70,10 +74,13 @@ def restore_into(
     to: datetime | None = None,
     backup_id: str | None = None,
     dry_run: bool = False,
+    restore_access: bool = False,
+    accept_gaps: bool = False,
     say: Callable[[str], object] = lambda text: None,
 ) -> Restored:
     """Make `data` the cleanly stopped data directory of the store as it was at `to`.
 
+    Without `to`, it is rolled forward from the journal. With it, later protection is kept.
     `directories` are all drives of the store (`open_drives`), and no server may run in `data`. An
     existing directory is renamed, and only after everything else has succeeded.
     """
@@ -85,11 +92,18 @@ def restore_into(
             restored_to=to or entry.until,
             trash_reaches_back_to=reconcile.trash_horizon(directories),
             data_directory=data,
+            warning=consequence(to, restore_access),
         )
         say(f"Backup {entry.id} ({entry.state}) restores to {time_text(result.restored_to)}.")
         say(describe_horizon(result))
-        if dry_run:
+        if dry_run and to is None:
             return result
+        plan = procedure.Plan(
+            cause=procedure.RESTORE,
+            goes_back=to is not None,
+            restores_access=restore_access,
+            accepts_gaps=accept_gaps,
+        )
 
         def keep_old() -> None:
             if data.exists():
@@ -97,13 +111,27 @@ def restore_into(
                 result.old_data_directory = data.rename(f"{data}.before-restore-{stamp}")
 
         with recovery.recovered(
-            destination, entry, lambda: None, to=to, into=data, make_way=keep_old
+            destination,
+            entry,
+            lambda: None,
+            to=to,
+            into=None if dry_run else data,
+            make_way=keep_old,
         ) as connection:
-            say("The database is recovered. Comparing it with the drives and tiers.")
-            result.outcome = reconcile.reconcile(connection, directories)
+            say("The database is recovered. Comparing it with the journal, drives and tiers.")
+            procedure.migrate(connection)
+            result.recovered = procedure.run(connection, directories, plan, dry_run=dry_run)
+            result.outcome = result.recovered.outcome
             detail = {"to": time_text(result.restored_to)}
             connection.execute(_AUDIT, (ACTOR, entry.id, json.dumps(detail)))
     return result
+
+
+def consequence(to: datetime | None, restore_access: bool) -> str:
+    """What the operator should know of a restore before it."""
+    if to is None:
+        return ROLLS_FORWARD
+    return ACCESS_WARNING if restore_access else PROTECTION_STAYS
 
 
 def lock_stopped_home() -> Path:

@@ -86,7 +86,8 @@ def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone
         assert report["unreadable"] == [
             {"bucket": "photos", "key": key, "version_id": "null"} for key in ("purged", "remote")
         ]
-        assert "revoked after that time work again" in report["warning"]
+        assert "stay as they are now" in report["warning"]
+        assert {"bucket": "photos", "versions": 1, "size_bytes": 5} in report["lost"]
         assert report["shards_from_trash"] >= 9
         assert os.path.exists(f"{report['old_data_directory']}/PG_VERSION")
         store.start()

@@ -35,8 +35,8 @@ from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.recovery import restore
-from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup
+from objstore_site.recovery import report, restore
+from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, flush_journal
 from objstore_site.running import servers_file
 from storage_nodes.cluster.status_text import size_text
 
@@ -57,7 +57,17 @@ class Command(NounCommand):
             metavar="TIME",
             type=parse_time,
             help="such as 2026-03-01T14:30:00Z or '20m ago'; UTC unless it has an offset."
-            " Default: as late as possible",
+            " Default: the present, by rolling forward from the journal",
+        )
+        parser.add_argument(
+            "--restore-access",
+            action="store_true",
+            help="with --to, also take keys, users and permissions back, even revoked ones",
+        )
+        parser.add_argument(
+            "--accept-gaps",
+            action="store_true",
+            help="continue even if journal files are missing; their changes are lost",
         )
         parser.add_argument("--backup", metavar="ID", help="start from this backup")
         parser.add_argument(
@@ -161,6 +171,8 @@ class Command(NounCommand):
         return f"Backup {entry.id} passed its restore test, with {counted(versions, 'version')}."
 
     def restore(self, options: Options) -> Answer:
+        if options["restore_access"] and not options["to"]:
+            raise CommandError("--restore-access needs --to.")
         site = Site.of(config())
         is_managed = site and site.membership.is_ha and "DATABASE_URL" not in config().explicit
         if site and is_managed and not options["into"]:
@@ -175,6 +187,8 @@ class Command(NounCommand):
             to=options["to"],
             backup_id=options["backup"],
             dry_run=options["dry_run"],
+            restore_access=options["restore_access"],
+            accept_gaps=options["accept_gaps"],
             say=(lambda text: None) if options["json"] else self.stdout.write,
         )
         result.drives_refused = refused
@@ -182,8 +196,7 @@ class Command(NounCommand):
         if outcome and outcome.collection_paused:
             self._verdict = "The database is restored, but not all of its objects were found."
         if options["json"]:
-            document = asdict(result)
-            return {**(document.pop("outcome") or {}), **document, "dry_run": options["dry_run"]}
+            return {**_document(result), "dry_run": options["dry_run"]}
         return _describe(result)
 
     def _restore_cluster(self, site: Site, options: Options) -> Answer:
@@ -194,18 +207,25 @@ class Command(NounCommand):
             to=options["to"],
             backup_id=options["backup"],
             served=options["node"],
+            restore_access=options["restore_access"],
+            accept_gaps=options["accept_gaps"],
             as_json=options["json"],
         )
         preview = source.preview(survey, _paths(options))
+        is_running = survey.has_database
+        lost = report.written_since(options["to"]) if is_running and options["to"] else []
         plan = (
             f"Backup {preview.backup} restores to {time_text(preview.restored_to)}."
-            f" {restore.describe_horizon(preview)} {restore.ACCESS_WARNING}"
+            f" {restore.describe_horizon(preview)} {preview.warning}"
         )
+        plan = " ".join([plan, *report.losses(lost)])
         if options["dry_run"]:
-            document = {name: value for name, value in asdict(preview).items() if name != "outcome"}
-            return {**document, "dry_run": True} if options["json"] else plan
+            document = {**_document(preview), "lost": lost, "dry_run": True}
+            return document if options["json"] else plan
         if not options["yes"] and (survey.reports or survey.missing):
             raise CommandError(f"{plan} All hosts would pause and go back. {survey.precautions}")
+        if is_running:
+            flush_journal()
         recovery.recover(survey, source, self.stderr.write)
         if source.found_damage:
             self._verdict = "The database is restored, but not all of its objects were found."
@@ -277,38 +297,22 @@ def _destination(options: Options, *, is_running: bool) -> Iterator[Destination]
         yield destination
 
 
+def _document(result: restore.Restored) -> dict[str, Any]:
+    own = {
+        name: value for name, value in vars(result).items() if name not in ("outcome", "recovered")
+    }
+    return report.to_dict(result.recovered) | own
+
+
 def _describe(result: restore.Restored) -> str:
     lines = [f"Not a usable drive: {path}: {why}" for path, why in result.drives_refused.items()]
-    outcome = result.outcome
-    if outcome is None:
-        return "\n".join([*lines, result.warning, "Nothing was changed."])
+    details = report.lines(result.recovered)
+    if result.outcome is None:
+        return "\n".join([*lines, *details, result.warning, "Nothing was changed."])
     lines.append(f"Restored {result.data_directory} to {time_text(result.restored_to)}.")
     if result.old_data_directory:
         lines.append(f"The previous database is kept in {result.old_data_directory}.")
-    lines.append(
-        f"Shards: {outcome.shards_from_trash} taken back from the trash,"
-        f" {outcome.shards_to_repair} missing (repair is queued)."
-    )
-    lines += [f"Missing drive {drive}" for drive in outcome.drives_missing] + outcome.notes
-    lines += [
-        f"Tier {name} was not checked. {why}" for name, why in outcome.tiers_unreachable.items()
-    ]
-    if outcome.broken_uploads:
-        lines.append(f"Parts of {counted(outcome.broken_uploads, 'unfinished upload')} are lost.")
-    if outcome.unreadable_count:
-        lines.append(f"Unreadable: {counted(outcome.unreadable_count, 'version')}.")
-        for one in outcome.unreadable:
-            name = json.dumps(f"{one['bucket']}/{one['key']}", ensure_ascii=False)
-            lines.append(f"  {name} (version {one['version_id']})")
-        if more := outcome.unreadable_count - len(outcome.unreadable):
-            lines.append(f"  and {more} more")
-    if outcome.collection_paused:
-        lines.append(
-            "The jobs collect and collect_remote are paused. Restore to a later time or rebuild;"
-            " or accept this, and run `objstore jobs resume --family TYPE` for both."
-        )
-    else:
-        lines.append("The data of every object was found.")
+    warning = [] if result.warning == restore.ROLLS_FORWARD else [result.warning]
     return "\n".join(
-        [*lines, result.warning, "Start the store, then run `objstore cluster verify`."]
+        [*lines, *details, *warning, "Start the store, then run `objstore cluster verify`."]
     )

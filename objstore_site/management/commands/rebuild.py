@@ -27,6 +27,7 @@ from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
+from objstore_site.recovery import divergence
 from objstore_site.recovery import lost_database as recovery
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
@@ -88,7 +89,7 @@ class Command(StoreCommand):
                 accept_gaps=options["accept_gaps"],
                 without_keys=options["without_keys"],
                 nodes=options["node"],
-                finishers=[restore_queue],
+                finishers=[restore_queue, divergence.remember_rebuild],
             )
         except StoreError as why:
             raise CommandError(why.message) from None
@@ -105,23 +106,28 @@ class Command(StoreCommand):
         site = site if site and site.membership.is_ha else None
         if site:
             recovery.require_lost_database(site)
-        servers = LocalServers.of(config(), home)
-        if servers.postgres is None:
-            raise ConfigurationError("No database is configured. Set DATABASE_URL.")
-        servers.redis = None
-        servers.start()
-        try:
-            done = subprocess.run(
-                [sys.executable, *sys.argv],
-                env=environment({"DATABASE_URL": servers.addresses().database_url}),
-                check=False,
-            )
-        finally:
-            servers.stop()
-        if done.returncode:
-            sys.exit(done.returncode)
+        run_beside_own_database(home)
         if site:
             recovery.adopt_new_database(site)
+
+
+def run_beside_own_database(home: Home) -> None:
+    """Run this command again while the locked home's PostgreSQL runs. Exits if that fails."""
+    servers = LocalServers.of(config(), home)
+    if servers.postgres is None:
+        raise ConfigurationError("No database is configured. Set DATABASE_URL.")
+    servers.redis = None
+    servers.start()
+    try:
+        done = subprocess.run(
+            [sys.executable, *sys.argv],
+            env=environment({"DATABASE_URL": servers.addresses().database_url}),
+            check=False,
+        )
+    finally:
+        servers.stop()
+    if done.returncode:
+        sys.exit(done.returncode)
 
 
 def home_drives(home: Path) -> list[Path]:

@@ -33,7 +33,7 @@ from storage_nodes.formats.shard_name import (
     parse_name,
 )
 from storage_nodes.journal.rebuild.spool import Spool
-from storage_nodes.node import trash
+from storage_nodes.node import history_mark, trash
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.identity import IDENTITY, DriveRefused, lock, read_identity
 
@@ -83,6 +83,10 @@ class Directory:
         """The Unix time after which all that was trashed is still there; None: all of it is."""
         return trash.purged_until(self.path)
 
+    def mark(self) -> history_mark.Mark | None:
+        """The newest database history that wrote to the drive."""
+        return history_mark.read(self._root.fd)
+
     def survey(self) -> None:
         """Look at the header and the footer of every shard, and at the trash."""
         shards = Spool(FoundShard)
@@ -92,6 +96,11 @@ class Directory:
                     if isinstance(name, ShardName) and (found := self._look_at(path, name)):
                         shards.append(found)
         self.shards = shards
+        # What an earlier recovery could not place may be known to this one.
+        for folder in sorted((self.path / QUARANTINE).glob("*")):
+            for path, name in self._named(folder):
+                if isinstance(name, ShardName):
+                    self.trashed[name] = path
         for path, name in self._named(self.path / "trash", prefix=True):
             if isinstance(name, ShardName):
                 self.trashed[name] = path

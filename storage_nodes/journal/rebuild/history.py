@@ -13,8 +13,10 @@ import json
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
+from uuid import UUID
 
 import orjson
 
@@ -74,6 +76,31 @@ class History:
     # Filled by reading.
     about: dict[str, object] = field(default_factory=dict)
 
+    @property
+    def lineage(self) -> UUID:
+        return self.snapshot.header.lineage
+
+    @property
+    def last(self) -> Place:
+        """Every change up to this one is in the snapshot or the files, gaps aside."""
+        return max([self.snapshot.header.after, *(file.footer.last for file in self.segments)])
+
+    @property
+    def position(self) -> int:
+        """The newest transaction that it is known to reach; after `snapshot_rows`."""
+        seen = Visible.parse(str(self.about["visible"])).xmin - 1 if self.about else 0
+        # A lineage begins at id 0 of a transaction that had not ended yet.
+        return max(self.last.xid - (self.last.id == 0), seen)
+
+    @property
+    def is_mixed(self) -> bool:
+        """Whether two files continue differently from one place, as two databases' would."""
+        return any(
+            one.header.after == other.header.after
+            and any(a != b for a, b in zip(_entries(one), _entries(other), strict=False))
+            for one, other in pairwise(self.segments)
+        )
+
     def snapshot_rows(self) -> Iterator[tuple[str, bytes]]:
         """Table and row (as its entry's JSON) of everything the snapshot holds."""
         for entry in _entries(self.snapshot):
@@ -107,12 +134,35 @@ def _loaded(payload: bytes) -> dict[str, Any]:
     return loaded
 
 
-def find(directories: Sequence[Directory]) -> History | None:
-    """The newest history these drives tell; None when there is no snapshot at all."""
+def find(
+    directories: Sequence[Directory], *, lineage: UUID | None = None, longest: bool = False
+) -> History | None:
+    """The newest history these drives tell, or that `lineage`; None if it has no snapshot.
+
+    With `longest`, it starts at the oldest snapshot that no gap follows.
+    """
     files, damaged = _files(directories)
+    if lineage is not None:
+        files = [file for file in files if file.header.lineage == lineage]
     chosen = _newest_snapshot(files, damaged)
     if chosen is None:
         return None
+    newest = _starting_at(chosen, files, damaged)
+    same = [file for file in files if file.header.lineage == newest.lineage]
+    for file in sorted(same, key=lambda f: f.name) if longest and not newest.gaps else ():
+        if file.name.kind == "snap" and file.name < chosen.name and (whole := _whole(file, [])):
+            longer = _starting_at(whole, same, list(damaged))
+            if not longer.gaps and longer.last >= newest.last:
+                return longer
+    return newest
+
+
+def lineages(directory: Directory) -> dict[JournalName, UUID]:
+    """The lineage of each complete file on a drive."""
+    return {file.name: file.header.lineage for file in _files([directory])[0]}
+
+
+def _starting_at(chosen: File, files: Sequence[File], damaged: list[str]) -> History:
     relevant = [
         file
         for file in files

@@ -20,7 +20,7 @@ from objstore_core.base.db import conninfo
 from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_core.base.wording import counted
 from objstore_core.tenants.keyring import keyring
-from storage_nodes.journal.rebuild import directories, history, pauses, tables
+from storage_nodes.journal.rebuild import directories, history, new_history, pauses, tables
 from storage_nodes.journal.rebuild.keys import adopt_key, keep_cluster
 from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.journal.rebuild.report import Report
@@ -68,17 +68,14 @@ def rebuild(
     report.snapshot = str(told.snapshot.name)
     report.segments_of_changes = len(told.segments)
     report.gaps, report.damaged_journal_files = told.gaps, told.damaged
-    if told.gaps and not accept_gaps:
-        raise ConfigurationError(
-            "The journal has gaps: "
-            + "; ".join(told.gaps)
-            + ". Attach the missing drives, or accept"
-            " the loss with --accept-gaps."
-        )
+    if told.is_mixed:
+        told.gaps.append("two copies of the database have written to it")
+    refuse_gaps(told.gaps, accept_gaps)
     if made := keep_cluster(config().nodes.key_file, report.cluster):
         report.notes.append(made)
     with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
-        _fill(connection, told, found, report)
+        _fill(connection, told, found, report, accept_gaps)
+        report.notes += new_history.begin_history(connection, found, "rebuild")
         for finish in finishers:
             finish(connection, told, report)
         if (adopted := adopt_key(connection, config().nodes.key_file)) and not made:
@@ -91,17 +88,30 @@ def rebuild(
     return report.shortened()
 
 
+def refuse_gaps(gaps: Sequence[str], are_accepted: bool) -> None:
+    """Raises `ConfigurationError` unless the operator has accepted the loss."""
+    if gaps and not are_accepted:
+        raise ConfigurationError(
+            f"The journal has gaps: {'; '.join(gaps)}. Attach the missing drives, or accept"
+            " the loss with --accept-gaps."
+        )
+
+
 def _fill(
     connection: psycopg.Connection[tuple[Any, ...]],
     told: history.History,
     found: list[directories.Directory],
     report: Report,
+    accept_gaps: bool,
 ) -> None:
     # Large sorts and index builds; this connection alone.
     connection.execute("SET LOCAL work_mem = '128MB'")
     connection.execute("SET LOCAL temp_buffers = '64MB'")
     tables.refuse_unless_empty(connection)
     tables.fill(connection, told, report)
+    new_history.record_position(connection, told)
+    report.gaps += new_history.missing_journal(connection, found, told)
+    refuse_gaps(report.gaps, accept_gaps)
     pauses.restore(connection, report)
     directories.survey(found)
     reconciler = Reconciler(connection, found, report)

@@ -20,9 +20,12 @@ from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.journal.rebuild.directories import Directory, FoundShard
 from storage_nodes.journal.rebuild.spool import Spool
 from storage_nodes.node import capability, tls
+from storage_nodes.node.history_mark import Mark
 
 # Surveying a large hard disk takes hours.
 _TIMEOUT = urllib3.Timeout(connect=10, read=24 * 3600)
+# An earlier release has no marks, and does not know the operation.
+_ABSENT = (("file", 404), ("mark", 400))
 
 
 class _Survey(msgspec.Struct, array_like=True):
@@ -65,7 +68,7 @@ class RemoteHost:
             with self._pool.request(
                 "POST", f"{self._url}/rebuild", body=body, headers=headers, preload_content=False
             ) as response:
-                if response.status != 200 and (words[0], response.status) != ("file", 404):
+                if response.status != 200 and (words[0], response.status) not in _ABSENT:
                     raise urllib3.exceptions.HTTPError(response.read(200).decode(errors="replace"))
                 yield response
         except (urllib3.exceptions.HTTPError, msgspec.DecodeError, OSError) as error:
@@ -91,6 +94,12 @@ class RemoteDirectory(Directory):
     def purged_until(self) -> float | None:
         found: float | None = self._host.ask(float | None, "purged_until", self.drive)
         return found
+
+    def mark(self) -> Mark | None:
+        with self._host.request("mark", self.drive) as response:
+            if response.status != 200:
+                return None
+            return msgspec.json.decode(response.data, type=Mark | None)
 
     def survey(self) -> None:
         found = self._host.ask(_Survey, "survey", self.drive, "paged")

@@ -81,6 +81,8 @@ def _run(directory: Directory, operation: str, name: str = "", reason: str = "")
             return directory.backups()
         case "purged_until":
             return directory.purged_until()
+        case "mark":
+            return directory.mark()
         case "survey":
             directory.survey()
             if name == "paged":

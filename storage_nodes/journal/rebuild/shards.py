@@ -163,16 +163,21 @@ class Reconciler:
         [unreadable] = self._connection.execute(_UNREADABLE, (lost,)).fetchone() or (0,)
         self._report.versions_unreadable = unreadable
 
-    def after_restore(self) -> list[UUID]:
+    def after_restore(self, *, quarantine: bool = False) -> list[UUID]:
         """The pass for a database that went back to a backup; returns the unreadable segments.
 
-        Newer files are expected, and are left for garbage collection.
+        Newer files are expected. With `quarantine` they are kept, as in a rebuild.
         """
         lost: list[UUID] = []
         for row in self._with_shards(_SEGMENTS):
             segment = Segment(
                 row[0], row[1], row[2], row[3], row[4], list(row[5]), row[6], row[7], row[8]
             )
+            if (segment.state, segment.layout) == ("writing", "coded") and self._reach(segment):
+                segment.state = "stored"
+                self._write(segment)
+            if segment.state == "writing" and quarantine:
+                self._quarantine(segment.id, UNCOMMITTED)
             if segment.state in ("dead", "writing"):
                 continue
             if segment.state == "open":
@@ -182,6 +187,8 @@ class Reconciler:
                     continue
             if not self._settle(segment):
                 lost.append(segment.id)
+        for (unknown,) in self._with_shards(_UNKNOWN_SEGMENTS) if quarantine else ():
+            self._quarantine(unknown, UNKNOWN)
         return lost
 
     # -- what there is --------------------------------------------------------------------------

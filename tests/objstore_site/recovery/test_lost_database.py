@@ -89,10 +89,24 @@ def test_a_primary_that_is_only_slow_to_start_is_not_replaced(site):
     assert "b has the database" in survey(site, "ab", replace(ROSTER, anchor="b")).objection()
 
 
-def test_another_hosts_current_copy_is_preferred_to_the_journal(site):
+def test_another_hosts_copy_is_preferred_to_the_journal(site):
     data_directory.set_aside(site)
-    found = survey(site, "ab", current_at=100.0, primary_seen_at=100.0)
-    assert "b has a current copy" in found.objection()
+    found = survey(site, "ab", wal_timeline=1, wal_lsn=100)
+    assert "b has a newer copy" in found.objection()
+
+
+@pytest.mark.parametrize(
+    ("theirs", "is_newer"),
+    [((2, 501), True), ((3, 100), True), ((2, 500), False), ((1, 900), False)],
+)
+def test_copies_are_compared_by_position_and_not_by_clock(site, monkeypatch, theirs, is_newer):
+    monkeypatch.setattr(data_directory, "position", lambda site: (2, 500))
+    clock = 0.0 if is_newer else 4e9
+    lost_primary = replace(ROSTER, anchor="c")
+    found = survey(
+        site, "b", lost_primary, wal_timeline=theirs[0], wal_lsn=theirs[1], current_at=clock
+    )
+    assert ("b has a newer copy" in found.objection()) == is_newer
 
 
 def test_of_two_recoveries_at_once_the_later_leaves_the_other_alone(site, agents):

@@ -1,0 +1,34 @@
+"""The rows that decide who may do what."""
+
+# Deleting one of these rows revokes something, and no object depends on them.
+IDENTITIES = (
+    "auth_user",
+    "auth_group",
+    "auth_user_groups",
+    "auth_user_user_permissions",
+    "auth_group_permissions",
+    "account_user",
+    "access_key",
+    "api_token",
+    "console_account",
+    "iam_group",
+    "iam_membership",
+    "iam_role",
+    "iam_policy",
+    "iam_oidc_provider",
+    "iam_service_account",
+    "second_factor",
+    "temp_url_key",
+    "account_metadata",
+)
+# The kinds of bucket document that grant or deny access, as an SQL list.
+DOCUMENTS = "('acl', 'container_acl', 'ownership', 'policy', 'public_access')"
+# Table, column, and the value of that column which refuses access.
+SWITCHES = (
+    ("access_key", "enabled", False),
+    ("account_user", "suspended", True),
+    ("api_token", "revoked", True),
+    ("auth_user", "is_active", False),
+    ("kms_key", "enabled", False),
+    ("tenant", "suspended", True),
+)

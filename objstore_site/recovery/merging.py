@@ -1,0 +1,196 @@
+"""Takes a newer or diverged history from the journal into the database.
+
+Every row that the database has not changed by itself gets the journal's state. Rolling forward is
+the case in which it has changed few or none. Where both sides changed a row, the database wins,
+except that revocations and locks win on either side, and that data keeps its bucket.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from objstore_core.base.errors import ConfigurationError
+from objstore_site.recovery import access_tables, divergence, locations
+from objstore_site.recovery.staging import Staged, name_of
+from storage_nodes.journal import schema
+from storage_nodes.journal.registry import BY_NAME, TABLES
+
+# Merged by `locations` and `finish.sql`, or valid only for the database that wrote them.
+_NOT_GENERIC = ("segment", "remote_copy", "database_history", "event_checkpoint", "event_saved")
+# Rows that stay, or come back, as long as this holds. Parents come after their children.
+_NEEDED = {
+    "bucket": "EXISTS (SELECT FROM version WHERE bucket_id = t.id)",
+    "tenant": "EXISTS (SELECT FROM bucket WHERE tenant_id = t.id)",
+    "bucket_document": "t.bucket_id IN (SELECT id FROM retained)",
+    "kms_key": "t.tenant_id IS NULL OR t.tenant_id IN (SELECT id FROM tenant)",
+    "account_user": "t.is_root AND t.tenant_id IN (SELECT id FROM retained)",
+    "storage_class": "t.name IN (SELECT tier_id FROM remote_copy)"
+    " OR t.name IN (SELECT storage_class FROM version)",
+    "drive": "true",
+    "node": "EXISTS (SELECT FROM drive WHERE node_id = t.id)",
+    "zone": "EXISTS (SELECT FROM node WHERE zone_id = t.id)",
+}
+_RETAIN = """
+INSERT INTO retained SELECT id FROM {table} t
+ WHERE NOT EXISTS (SELECT FROM later.{table} o WHERE o.id = t.id) AND NOT {inserted}
+    OR {deleted}
+"""
+# Of a row that both sides changed, the columns that are still as they were here come from there.
+_BY_COLUMN = """
+UPDATE later.{table} t SET ({columns}) = (
+    SELECT {columns} FROM jsonb_populate_record(t, (
+        SELECT coalesce(jsonb_object_agg(one.key, one.value), '{{}}')
+          FROM jsonb_each(to_jsonb(o)) one
+         WHERE md5(one.value::text) IS DISTINCT FROM base.digests ->> one.key)))
+  FROM {table} o, base
+ WHERE {own_key} = {key} AND base.tbl = '{table}' AND base.key = {key} AND {touched}
+"""
+_CONFLICTS = """
+SELECT to_jsonb(t) FROM later.{table} t JOIN {table} o ON {own_key} = {key}
+ WHERE {touched} AND to_jsonb(t) - %s::text[] <> to_jsonb(o) - %s::text[]
+   AND NOT EXISTS (SELECT FROM own_change c WHERE c.body -> 'row' = to_jsonb(t))
+   AND EXISTS (SELECT FROM event e WHERE e.payload #> '{{body,row}}' = to_jsonb(t)
+                  AND NOT EXISTS (SELECT FROM change c WHERE c.body = e.payload -> 'body'))
+"""
+_EVENTS = """
+INSERT INTO event_delivery (target_id, bucket, key, record, dead, since, last_error, attempts)
+SELECT target_id, bucket, key, record, dead, since, last_error, 0 FROM later.event_delivery t
+ WHERE NOT EXISTS (
+    SELECT FROM event_delivery o WHERE (o.target_id, o.record) = (t.target_id, t.record))
+ ORDER BY id
+"""
+_COUNT = "SELECT count(*) FROM merged WHERE tbl = 'version' AND op = %s"
+
+
+@dataclass
+class Merged:
+    """The fields are an interface: the recovery commands print them with `--json`."""
+
+    # The time of the last change that was taken from the journal.
+    reached: str = ""
+    versions_added: int = 0
+    versions_removed: int = 0
+    conflicts: list[str] = field(default_factory=list)
+    events_lost: list[str] = field(default_factory=list)
+
+
+def merge(stage: Staged) -> Merged:
+    """Raises `ConfigurationError` if the histories cannot be combined without loss."""
+    result = Merged(reached=stage.report.reached, events_lost=stage.report.events_lost)
+    divergence.find(stage)
+    for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
+        stage.run_file(name)
+    locations.take_segments(stage, _touched("segment"))
+    locations.take_remote_copies(stage, _touched("remote_copy"))
+    stage.drop("remote_copy", f"NOT {_touched('remote_copy')} AND t.id NOT IN (TABLE needed_copy)")
+    others = [one.name for one in TABLES if one.kind and one.name not in (*_NOT_GENERIC, *_NEEDED)]
+    for table in (*_NEEDED, *others):
+        _renumber(stage, table)
+    stage.run("CREATE TEMP TABLE retained (id uuid) ON COMMIT DROP")
+    for table in (*_NEEDED, *others):
+        result.conflicts += _merge_table(stage, table)
+    for table, column, refuses in access_tables.SWITCHES:
+        stage.run(
+            f"UPDATE {table} o SET {column} = %s FROM later.{table} t"
+            f" WHERE o.id = t.id AND t.{column} = %s AND o.{column} <> t.{column}"
+            f" AND NOT {_is_settled(stage, table)}",
+            refuses,
+            refuses,
+        )
+    stage.run("UPDATE tenant SET suspended = true WHERE id IN (TABLE retained)")
+    stage.run(_EVENTS)
+    stage.run("UPDATE namespace_state SET incarnation = gen_random_uuid()")
+    result.versions_added = stage.run(_COUNT, "insert")[0][0]
+    result.versions_removed = stage.run(_COUNT, "delete")[0][0]
+    return result
+
+
+def _touched(table: str, operation: str = "") -> str:
+    only = f" AND op = '{operation}'" if operation else ""
+    return f"EXISTS (SELECT FROM touched WHERE tbl = '{table}' AND touched.key = {{key}}{only})"
+
+
+def _is_settled(stage: Staged, table: str) -> str:
+    """Whether the journal's row is only what this database had before its own change."""
+    return (
+        f"EXISTS (SELECT FROM change c WHERE c.body ->> 'table' = '{table}'"
+        " AND c.body -> 'row' = to_jsonb(t))"
+    )
+
+
+def _merge_table(stage: Staged, table: str) -> list[str]:
+    """Returns the conflicts."""
+    key = stage.key(table)
+    touched, inserted, deleted = (
+        _touched(table, operation).replace("{key}", key) for operation in ("", "insert", "delete")
+    )
+    needed = f"coalesce({_NEEDED.get(table, 'false')}, false)"
+    is_ours = inserted if table in access_tables.IDENTITIES else touched
+    stage.drop(table, f"NOT {is_ours} AND NOT {needed}")
+    has_base = f"EXISTS (SELECT FROM base WHERE tbl = '{table}' AND base.key = {key})"
+    names = {"table": table, "key": key, "own_key": stage.key(table, "o"), "touched": touched}
+    ignored = [*BY_NAME[table].ignore, "revision"]
+    both = _CONFLICTS.format(**names | {"touched": f"{touched} AND NOT {has_base}"})
+    conflicts = [
+        f"Both histories changed the {_noun(table)} {name_of(row)}; this database's change stays."
+        for (row,) in (stage.run(both, ignored, ignored) if table != "audit" else [])
+    ]
+    if table in divergence.MERGED_BY_COLUMN:
+        columns = schema.columns(stage.connection, table)
+        listed = ", ".join(f'"{one.name}"' for one in columns if not one.is_key)
+        stage.run(_BY_COLUMN.format(columns=listed, **names))
+    wanted = f"NOT {touched} OR CASE WHEN {deleted} THEN {needed} ELSE {has_base} END"
+    if table in ("bucket", "tenant"):
+        conflicts += stage.make_way(table, f"later.{table}", table, wanted)
+    stage.take(table, wanted)
+    if table in ("bucket", "tenant"):
+        stage.run(_RETAIN.format(table=table, inserted=inserted, deleted=deleted))
+    if table in ("bucket", "tenant", "kms_key", "storage_class", "drive", "node", "zone"):
+        stage.require_placed(table, f"({wanted}) AND {needed}")
+    lost = stage.unplaced(table, wanted) if table != "daily_traffic" else []
+    return conflicts + [
+        f"Both histories created the {_noun(table)} {name}; this database's stays." for name in lost
+    ]
+
+
+def _noun(table: str) -> str:
+    return table.replace("_", " ")
+
+
+def _renumber(stage: Staged, table: str) -> None:
+    """Both histories draw the same serial ids, for rows that have nothing to do with each other."""
+    serial = next((c for c in schema.columns(stage.connection, table) if c.sequence), None)
+    if serial is None:
+        return
+    name, key = serial.name, stage.key(table)
+    same = "o.uuid = t.uuid" if table == "drive" else "to_jsonb(o) = to_jsonb(t)"
+    inserted = _touched(table, "insert").replace("{key}", key)
+    clashing = stage.run(
+        f"SELECT {name} FROM later.{table} t WHERE {inserted}"
+        f" AND NOT EXISTS (SELECT FROM {table} o WHERE o.{name} = t.{name} AND {same})"
+        f" AND NOT {_is_settled(stage, table)}"
+    )
+    if not clashing:
+        return
+    if table == "drive":
+        raise ConfigurationError(
+            f"Both histories added a different drive {clashing[0][0]}, so they cannot be merged."
+            " Nothing was changed."
+        )
+    [(offset,)] = stage.run(
+        f"SELECT greatest((SELECT max({name}) FROM later.{table}),"
+        f" (SELECT max({name}) FROM {table}),"
+        f" (SELECT max((key ->> 0)::bigint) FROM touched WHERE tbl = '{table}'))"
+    )
+    referring = [
+        (child, one.column)
+        for child in BY_NAME
+        for one in schema.foreign_keys(stage.connection, child)
+        if one.parent == table
+    ]
+    for child, column in ((table, name), *referring):
+        stage.run(
+            f"UPDATE later.{child} SET {column} = {column} + %s WHERE {column} = ANY (%s)",
+            offset,
+            [row[0] for row in clashing],
+        )

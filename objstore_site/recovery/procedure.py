@@ -1,0 +1,204 @@
+"""The one way back, for a database that came from a backup, a standby or an older copy.
+
+In one transaction, while no node runs: take the journal in, reconcile with drives and tiers, and
+begin a new history. A rebuild takes the same steps with an empty database.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from urllib.parse import quote
+from uuid import UUID
+
+from django.db.migrations.loader import MigrationLoader
+
+from objstore_core.base.config import environment
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.isolation import python_command
+from objstore_features.backup import reconcile
+from objstore_site.preparation import functions
+from objstore_site.recovery import divergence, merging, protection
+from objstore_site.recovery.staging import staged
+from storage_nodes.cluster.marking import is_unknown
+from storage_nodes.journal.format import Place
+from storage_nodes.journal.rebuild import history, new_history
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.history import History
+from storage_nodes.journal.rebuild.rebuilding import refuse_gaps
+
+RESTORE, STANDBY, RECONCILE = "restore", "standby", "reconcile"
+
+_SETTINGS = """
+SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;
+SET LOCAL timezone = 'UTC'
+"""
+_JOURNAL_STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
+_IN_DOUBT = """
+SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+ WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
+"""
+# Consumers may have seen changes that are gone, or have missed those that were merged.
+_EXPIRE_CURSORS = """
+UPDATE feed_cursor SET state = 'expired', reason = 'The database was recovered.',
+    generation = gen_random_uuid(), updated = now()
+"""
+# Log-outs and the revocation of temporary credentials are not journaled.
+_END_SESSIONS = "DELETE FROM iam_session; DELETE FROM django_session; DELETE FROM namespace_token"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """What the operator asked for."""
+
+    cause: str
+    # Stay at the database's own time, instead of rolling forward.
+    goes_back: bool = False
+    restores_access: bool = False
+    accepts_gaps: bool = False
+    # Give the newer data up.
+    discards: bool = False
+
+
+@dataclass
+class Result:
+    """`merged` is None if the journal had nothing newer, and `protected` unless it goes back."""
+
+    merged: merging.Merged | None = None
+    protected: protection.Protected | None = None
+    gaps: list[str] = field(default_factory=list)
+    outcome: reconcile.Outcome | None = None
+
+
+def migrate(connection: Connection) -> None:
+    """Bring a database of an earlier release up to date. It must be on a Unix socket."""
+    applied = set(connection.execute("SELECT app, name FROM django_migrations"))
+    is_current = applied >= set(MigrationLoader(None).graph.leaf_nodes())
+    is_current = is_current and functions.are_installed_in(connection)
+    connection.commit()
+    if is_current:
+        return
+    info = connection.info
+    url = f"postgresql://{quote(info.user)}@/{quote(info.dbname)}?host={quote(info.host)}"
+    command = [*python_command("objstore_site.manage"), "migrate", "--verbosity=0"]
+    if subprocess.run(command, env=environment({"DATABASE_URL": url}), check=False).returncode:
+        raise ConfigurationError("The recovered database could not be migrated.")
+
+
+def is_behind(connection: Connection, directories: Sequence[Directory]) -> bool:
+    """Whether the drives show anything that the database lacks."""
+    return bool(_ahead(connection, directories) or _newer(connection, history.find(directories)))
+
+
+def run(
+    connection: Connection, directories: Sequence[Directory], plan: Plan, *, dry_run: bool = False
+) -> Result:
+    """Raises `ConfigurationError`, and changes nothing, if that would lose what was not accepted.
+
+    A dry run stops before the drives' shards are looked at.
+    """
+    result = Result()
+    with connection.transaction(force_rollback=dry_run):
+        connection.execute(_SETTINGS)
+        journal = None if plan.discards else _choose(connection, directories, plan)
+        if journal is not None:
+            _take_in(connection, journal, plan, result)
+        # The marks of other histories remain; only a merge of their own may accept them.
+        others = [] if plan.discards else _of_other_histories(connection, directories, journal)
+        accepted = [one for one in directories if one not in others]
+        if not plan.discards:
+            result.gaps += new_history.missing_journal(connection, accepted, journal)
+            refuse_gaps(result.gaps, plan.accepts_gaps)
+        if dry_run:
+            return result
+        gives_up = plan.discards or result.gaps or new_history.uncovered(connection, accepted)
+        notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
+        divergence.remember(connection, has_merged=journal is not None)
+        connection.execute(_EXPIRE_CURSORS)
+        if not plan.restores_access:
+            connection.execute(_END_SESSIONS)
+        result.outcome = reconcile.reconcile(
+            connection,
+            directories,
+            quarantine=bool(gives_up),
+            may_pause=plan.cause == RESTORE or plan.goes_back,
+        )
+        result.outcome.notes += notes
+    return result
+
+
+def _take_in(connection: Connection, journal: History, plan: Plan, result: Result) -> None:
+    if journal.is_mixed:
+        raise ConfigurationError(
+            "Two copies of the database have written the same journal, so its changes cannot be"
+            " told apart. Nothing was changed. `objstore reconcile --discard` keeps this database"
+            " as it is, and moves unknown files to quarantine."
+        )
+    result.gaps += journal.gaps
+    refuse_gaps(result.gaps, plan.accepts_gaps)
+    with staged(connection, journal) as stage:
+        if plan.goes_back and plan.cause == RECONCILE and divergence.own_histories(stage):
+            raise ConfigurationError(
+                "The store has run on this database since it was restored, so the journal's access"
+                " rules may be older than its own. Nothing was changed. Restore the database"
+                " again, and run this before you start the store."
+            )
+        if plan.goes_back:
+            result.protected = protection.keep(stage, keeps_access=not plan.restores_access)
+        else:
+            result.merged = merging.merge(stage)
+
+
+def _choose(connection: Connection, directories: Sequence[Directory], plan: Plan) -> History | None:
+    """The newest journal if the database lacks part of it, or that of a drive that is ahead."""
+    newest = history.find(directories, longest=plan.goes_back)
+    ahead = _ahead(connection, directories)
+    has_state = connection.execute(_JOURNAL_STATE).fetchone() is not None
+    if _newer(connection, newest) or (not has_state and (ahead or plan.goes_back)):
+        return newest
+    if plan.goes_back:
+        return None
+    own = {row[0] for row in connection.execute(_JOURNAL_STATE)}
+    for lineage in dict.fromkeys(ahead.values()):
+        if lineage and lineage not in own and (found := history.find(directories, lineage=lineage)):
+            return found
+    return None
+
+
+def _newer(connection: Connection, journal: History | None) -> bool:
+    state = connection.execute(_JOURNAL_STATE).fetchone()
+    if journal is None or state is None:
+        return False
+    lineage, number, *reached = state
+    if journal.lineage == lineage:
+        return journal.last > Place(*reached) or journal.snapshot.name.number > number
+    return bool(journal.snapshot.name.number > number)
+
+
+def _ahead(
+    connection: Connection, directories: Sequence[Directory]
+) -> dict[Directory, UUID | None]:
+    """The drives with newer data, each with the journal that has its metadata, if that is known."""
+    ahead = {
+        one: mark.lineage for one, mark in new_history.uncovered(connection, directories).items()
+    }
+    known: dict[UUID, int] = dict(connection.execute(_IN_DOUBT).fetchall())
+    for directory in directories:
+        if directory.drive in known and not ahead.get(directory):
+            files = history.lineages(directory)
+            if newer := [name for name in files if is_unknown(name, known[directory.drive])]:
+                ahead[directory] = files[max(newer)]
+    return ahead
+
+
+def _of_other_histories(
+    connection: Connection, directories: Sequence[Directory], merged: History | None
+) -> list[Directory]:
+    """The drives that are ahead with a journal that was not merged in this run, but can be."""
+    done = {merged and merged.lineage, *(row[0] for row in connection.execute(_JOURNAL_STATE))}
+    marks = new_history.uncovered(connection, directories)
+    lineages = {mark.lineage for mark in marks.values()} - done
+    readable = {one for one in lineages if one and history.find(directories, lineage=one)}
+    return [directory for directory, mark in marks.items() if mark.lineage in readable]

@@ -1,0 +1,33 @@
+-- What follows from the rows that were merged.
+
+INSERT INTO database_history AS known
+SELECT (jsonb_populate_record(t, '{"number": 0, "is_current": false}')).* FROM later.database_history t
+    ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.position);
+
+CREATE TEMP TABLE replaced_segment ON COMMIT DROP AS
+SELECT (key ->> 0)::uuid AS id, (content ->> 'epoch')::integer AS epoch FROM merged WHERE tbl = 'segment';
+DELETE FROM segment_shard WHERE segment_id IN (SELECT id FROM replaced_segment);
+DELETE FROM retired_layout WHERE (segment_id, epoch) IN (SELECT id, epoch FROM replaced_segment);
+
+UPDATE remote_copy SET state = 'live', changed = now() WHERE state <> 'live' AND id IN (SELECT id FROM needed_copy);
+UPDATE remote_copy r SET state = 'released', changed = now()
+ WHERE state = 'live' AND NOT EXISTS (SELECT FROM needed_copy n WHERE n.id = r.id);
+SELECT refresh_remote_copy((tiering ->> 'copy')::uuid) FROM incoming WHERE tiering ? 'copy';
+
+-- These have no foreign keys.
+CREATE TEMP TABLE homeless_upload ON COMMIT DROP AS
+SELECT id FROM upload u WHERE NOT EXISTS (SELECT FROM bucket b WHERE b.id = u.bucket_id);
+DELETE FROM extent USING part WHERE part.id = part_id AND upload_id IN (SELECT id FROM homeless_upload);
+DELETE FROM part WHERE upload_id IN (SELECT id FROM homeless_upload);
+DELETE FROM upload WHERE id IN (SELECT id FROM homeless_upload);
+DELETE FROM iam_service_account s WHERE NOT EXISTS (SELECT FROM access_key k WHERE k.id = s.key_id);
+DELETE FROM temp_url_key t
+ WHERE t.access_key_id IS NOT NULL AND NOT EXISTS (SELECT FROM access_key k WHERE k.id = t.access_key_id)
+    OR t.bucket_id IS NOT NULL AND NOT EXISTS (SELECT FROM bucket b WHERE b.id = t.bucket_id);
+
+DELETE FROM usage_delta;
+DELETE FROM quota_bound;
+DELETE FROM usage;
+INSERT INTO usage (bucket_id, bytes, objects, versions)
+SELECT bucket_id, sum(size), count(*) FILTER (WHERE is_latest AND NOT is_marker), count(*)
+  FROM version GROUP BY bucket_id;

@@ -1,0 +1,10 @@
+INSERT INTO touched
+SELECT 'version', jsonb_build_array(body -> 'id'),
+       CASE WHEN kind = 'delete' THEN 'delete' WHEN kind IN ('amend', 'move') THEN 'update' ELSE 'insert' END,
+       ARRAY(SELECT jsonb_object_keys(body -> 'set') UNION ALL SELECT 'extents' WHERE kind = 'move')
+  FROM own_change WHERE kind IN ('put', 'complete', 'marker', 'delete', 'amend', 'move');
+INSERT INTO touched
+SELECT 'upload', jsonb_build_array(body -> CASE WHEN kind = 'upload' THEN 'id' ELSE 'upload_id' END), 'update'
+  FROM own_change WHERE kind IN ('upload', 'part', 'abort', 'complete');
+CREATE INDEX ON touched (tbl, key);
+ANALYZE touched, own_change;

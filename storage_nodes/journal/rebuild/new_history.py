@@ -1,0 +1,129 @@
+"""The last step of every recovery: account for the drives, and begin a new history.
+
+Nothing is written to the drives, so a recovery that fails or is abandoned leaves no trace on them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from uuid import UUID
+
+import msgspec
+from psycopg.types.json import Jsonb
+
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.wording import counted
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.history import History
+from storage_nodes.node.history_mark import Mark
+
+# Room for the drives that a host which is away may have added. Segments refer to drives by id.
+_DRIVE_ID_MARGIN = 100
+
+_REACHED = "UPDATE database_history SET position = greatest(position, %s) WHERE is_current"
+_JOURNALED = "SELECT lineage, xid::text::bigint FROM journal_state"
+_ACCEPT = """
+INSERT INTO database_history AS known
+    (id, number, cause, server, is_current, position, first_change)
+VALUES (%s, 0, 'start', '', false, %s, 0)
+ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.position)
+"""
+_PRESENT = """
+DELETE FROM drive_coverage WHERE drive_id IN (SELECT id FROM drive WHERE uuid = ANY (%s))
+"""
+# The drives of a node share its fate, so those that are here speak for the others.
+_ABSENT = """
+INSERT INTO drive_coverage AS known (drive_id, state, journal_number)
+SELECT id, 'unverified', %(number)s FROM drive d
+ WHERE state <> 'removed'
+   AND NOT EXISTS (SELECT FROM drive s WHERE s.node_id = d.node_id AND s.uuid = ANY (%(present)s))
+ON CONFLICT (drive_id) DO UPDATE SET state = 'unverified', history = NULL,
+    journal_number = excluded.journal_number
+ WHERE known.state = 'covered'
+"""
+_LEFT_AHEAD = """
+INSERT INTO drive_coverage (drive_id, state) SELECT id, 'ahead' FROM drive WHERE uuid = ANY (%s)
+ON CONFLICT (drive_id) DO UPDATE SET state = 'ahead'
+"""
+# The journal knows that a segment is dead, but not whether its files were removed.
+_RETIRE_DEAD = """
+SELECT retire(id, epoch, drives, layout, interval '0') FROM segment s
+ WHERE state = 'dead' AND NOT EXISTS (
+     SELECT FROM retired_layout r WHERE (r.segment_id, r.epoch) = (s.id, s.epoch))
+"""
+_IN_DOUBT = """
+SELECT count(*) FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+ WHERE c.state <> 'covered' AND d.state <> 'removed'
+"""
+_SKIP_DRIVE_IDS = """
+SELECT setval(pg_get_serial_sequence('drive', 'id'),
+              nextval(pg_get_serial_sequence('drive', 'id')) + %s)
+"""
+
+
+def record_position(connection: Connection, journal: History) -> None:
+    """After tables were filled from the journal, which does not carry the latest position."""
+    connection.execute(_REACHED, [journal.position])
+
+
+def uncovered(connection: Connection, directories: Sequence[Directory]) -> dict[Directory, Mark]:
+    """The drives that a history has marked which the database does not wholly contain."""
+    marks = {one: mark for one in directories if (mark := one.mark()) is not None}
+    return {
+        directory: mark
+        for directory, mark in marks.items()
+        if connection.execute(
+            "SELECT NOT history_covers(%s)", [Jsonb(msgspec.to_builtins(mark))]
+        ).fetchall()[0][0]
+    }
+
+
+def missing_journal(
+    connection: Connection, directories: Sequence[Directory], journal: History | None
+) -> list[str]:
+    """Evidence of journaled changes that are neither in the database nor in `journal`.
+
+    A mark that is merely ahead of its own journal stands for the last seconds before a crash.
+    """
+    reached: dict[UUID, int] = dict(connection.execute(_JOURNALED).fetchall())
+    if journal is not None:
+        reached[journal.lineage] = max(reached.get(journal.lineage, 0), journal.last.xid)
+    return [
+        f"{directory.path} was written by a newer database than any that was found"
+        for directory, mark in uncovered(connection, directories).items()
+        if mark.lineage and mark.journaled > reached.get(mark.lineage, -1)
+    ]
+
+
+def begin_history(
+    connection: Connection,
+    directories: Sequence[Directory],
+    cause: str,
+    *,
+    left_ahead: Sequence[Directory] = (),
+) -> list[str]:
+    """Accept what the drives hold, except for those `left_ahead`. Returns notes for the report.
+
+    The caller has taken in their newer data, quarantined it, or was told to give it up.
+    """
+    accepted = [one for one in directories if one not in left_ahead]
+    for mark in uncovered(connection, accepted).values():
+        connection.execute(_ACCEPT, (mark.history, mark.position))
+    known = connection.execute("SELECT number FROM journal_state").fetchall()
+    numbers = [name.number for one in directories for name in one.journal()]
+    present = [one.drive for one in directories]
+    connection.execute(_PRESENT, [[one.drive for one in accepted]])
+    number = max([0, *numbers, *(row[0] for row in known)])
+    connection.execute(_ABSENT, {"number": number, "present": present})
+    connection.execute(_LEFT_AHEAD, [[one.drive for one in left_ahead]])
+    connection.execute(_RETIRE_DEAD)
+    connection.execute("SELECT history_begin(%s)", [cause])
+    connection.execute("DELETE FROM journal_state")
+    [(in_doubt,)] = connection.execute(_IN_DOUBT)
+    if not in_doubt:
+        return []
+    connection.execute(_SKIP_DRIVE_IDS, [_DRIVE_ID_MARGIN])
+    return [
+        f"{counted(in_doubt, 'drive')} may have newer data. Nothing is collected until"
+        " `objstore status` no longer says so."
+    ]

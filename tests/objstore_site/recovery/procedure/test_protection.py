@@ -1,0 +1,186 @@
+"""A restore to an earlier time takes back neither revocations nor locks."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from buckets import control
+from buckets.models import Bucket
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
+from tests.objstore_site.recovery.procedure.test_merging import (
+    HOLD,
+    change,
+    new_key,
+    tenant_without_keys,
+)
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import take_snapshot
+
+ALLOW = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "*"}
+DENY = ALLOW | {"Effect": "Deny", "Action": "s3:GetObjectTagging"}
+
+
+def retention(mode, days):
+    until = (clock.now() + timedelta(days=days)).replace(microsecond=0)
+    return {"lock_mode": mode, "lock_until": until.isoformat()}
+
+
+def policy(*statements):
+    return json.dumps({"Statement": list(statements)})
+
+
+def policies(copy):
+    bodies = copy.column("SELECT body FROM bucket_document WHERE kind = 'policy'")
+    return [json.loads(body)["Statement"] for body in bodies]
+
+
+@pytest.mark.parametrize("restores_access", [False, True])
+def test_revoked_keys_work_again_only_on_request(copy, restores_access):
+    tenant_without_keys()
+    kept, deleted, disabled = new_key(), new_key(), new_key()
+    copy.fork()
+    credentials.delete(deleted)
+    credentials.disable(disabled)
+    successor = new_key()
+
+    protected = copy.restore(restores_access=restores_access)
+
+    working = set(copy.column("SELECT id FROM access_key WHERE enabled"))
+    assert working == ({kept, deleted, disabled} if restores_access else {kept, successor})
+    assert (f"The access key {deleted} stays deleted." in protected.kept) != restores_access
+
+
+@pytest.mark.parametrize("restores_access", [False, True])
+def test_locks_and_locked_versions_stay_and_the_rest_goes_back(source, copy, restores_access):
+    bucket = source.bucket("Enabled")
+    ids = {key: source.do(bucket, "put", key, b"1").version_id for key in ("held", "kept", "gone")}
+    copy.fork()
+    change(source, bucket, "held", HOLD)
+    change(source, bucket, "kept", retention("COMPLIANCE", 2))
+    source.do(bucket, "delete", "gone", ids["gone"])
+    source.do(bucket, "put", "lost", b"22")
+    other = source.bucket("Enabled")
+    source.do(other, "put", "new", b"333")
+    change(source, other, "new", retention("GOVERNANCE", 1))
+    source.do(other, "put", "new", b"4444")
+
+    protected = copy.restore(restores_access=restores_access)
+
+    assert copy.sql(
+        "SELECT key, size, lock_hold, lock_mode, is_latest FROM version ORDER BY 1"
+    ) == [
+        ("gone", 1, False, None, True),
+        ("held", 1, True, None, True),
+        ("kept", 1, False, "COMPLIANCE", True),
+        ("new", 3, False, "GOVERNANCE", True),
+    ]
+    placed = "SELECT count(*) FROM extent e JOIN segment s ON s.id = e.segment_id"
+    assert copy.column(placed) == [4]
+    assert {(one["bucket"], one["size_bytes"]) for one in protected.lost} == {
+        (bucket.bucket, 2),
+        (other.bucket, 4),
+    }
+    assert len([one for one in protected.kept if "(version " in one]) == 3
+
+
+def test_the_longer_retention_of_governance_does_not_become_compliance(source, copy):
+    bucket = source.bucket("Enabled")
+    source.do(bucket, "put", "key", b"1")
+    change(source, bucket, "key", retention("GOVERNANCE", 300))
+    copy.fork()
+    short = retention("COMPLIANCE", 1)
+    statements.changed(
+        "SET objstore.bypass_governance = on;"
+        " UPDATE version SET lock_mode = %(lock_mode)s, lock_until = %(lock_until)s",
+        **short,
+    )
+    take_snapshot()
+    for name in source.journal("snap")[:-1]:
+        source.forget(name)
+
+    copy.restore()
+
+    [(mode, until)] = copy.sql("SELECT lock_mode, lock_until FROM version")
+    assert {"lock_mode": mode, "lock_until": until.isoformat()} == short
+
+
+def test_a_bucket_and_its_objects_come_back_with_their_last_permissions(source, copy):
+    bucket = source.bucket("")
+    bucket_id = control.get(bucket.bucket).id
+    control.put_document(bucket_id, "policy", policy(ALLOW))
+    source.do(bucket, "put", "key", b"1")
+    change(source, bucket, "key", {"acl": "public"})
+    copy.fork()
+    control.put_document(bucket_id, "policy", policy(DENY))
+    change(source, bucket, "key", {"acl": "private"})
+    take_snapshot()
+    source.do(bucket, "delete", "key")
+    control.delete(bucket_id)
+
+    copy.restore()
+
+    assert copy.sql("SELECT key, acl FROM version") == [("key", "private")]
+    assert policies(copy) == [[DENY]]
+
+
+def test_a_bucket_whose_last_permissions_are_unknown_comes_back_without_grants(source, copy):
+    bucket_id = control.get(source.bucket("").bucket).id
+    control.put_document(bucket_id, "policy", policy(ALLOW, DENY))
+    copy.fork()
+    control.delete(bucket_id)
+    take_snapshot()
+    for name in source.journal("snap")[:-1]:
+        source.forget(name)
+
+    protected = copy.restore()
+
+    assert policies(copy) == [[DENY]]
+    assert "without the grants of its policy" in protected.kept[0]
+
+
+def test_a_deleted_tenant_comes_back_for_its_buckets_but_cannot_be_used(source, copy):
+    bucket = source.bucket("")
+    accounts.create_tenant("empty")
+    copy.fork()
+    control.delete(control.get(bucket.bucket).id)
+    for model in (AccessKey, AccountUser, Tenant):
+        model.objects.all().delete()
+
+    copy.restore()
+
+    assert copy.column("SELECT name FROM bucket") == [bucket.bucket]
+    assert copy.column("SELECT suspended FROM tenant") == [True]
+    assert copy.column("SELECT id FROM access_key") == []
+
+
+def test_a_newer_bucket_with_locked_versions_keeps_its_name(source, copy):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "old", b"1")
+    copy.fork()
+    former = control.get(bucket.bucket)
+    source.do(bucket, "delete", "old")
+    control.delete(former.id)
+    control.create(former.tenant_id, former.name, region="us-east-1")
+    Bucket.objects.update(versioning="Enabled", object_lock=True)
+    source.do(bucket, "put", "locked", b"22")
+    change(source, bucket, "locked", HOLD)
+    copy_changes()
+
+    copy.restore()
+
+    places = dict(copy.sql("SELECT key, name FROM version JOIN bucket b ON b.id = bucket_id"))
+    assert places["locked"] == former.name
+    assert "-recovered-" in places["old"]
+
+
+def test_sessions_end_because_their_revocation_is_not_journaled(copy):
+    statements.changed("INSERT INTO django_session VALUES ('key', '', now() + interval '1 day')")
+    copy.fork()
+
+    copy.restore()
+
+    assert copy.column("SELECT session_key FROM django_session") == []
