@@ -38,7 +38,7 @@ def test_an_old_copy_of_the_database_collects_nothing_and_takes_the_newer_data_i
         s3.create_bucket(Bucket="kept")
         for name, body in {**bodies, "deleted": b"x"}.items():
             s3.put_object(Bucket="kept", Key=name, Body=body)
-        key = store.manage_json("key", "create", "default")
+        key = store.manage_json("key", "create", "--tenant", "default")
         store.stop()
         subprocess.run(["cp", "-a", data, store.home / "copy"], check=True)
         store.start()
@@ -78,7 +78,7 @@ def test_a_restore_keeps_revocations_and_locks_and_without_a_time_loses_nothing(
         s3 = patient_client(store)
         s3.create_bucket(Bucket="ledger", ObjectLockEnabledForBucket=True)
         first = s3.put_object(Bucket="ledger", Key="held", Body=b"held")["VersionId"]
-        key = store.manage_json("key", "create", "default")
+        key = store.manage_json("key", "create", "--tenant", "default")
         store.manage("backup", "create")
         [target] = ask(store, "SELECT clock_timestamp()")
         store.manage("key", "disable", key["access_key"])

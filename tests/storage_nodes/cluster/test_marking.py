@@ -19,6 +19,7 @@ from tests.support.repository import REPOSITORY
 
 pytestmark = pytest.mark.cluster
 SHARD = ShardName(UUID(int=7), 1, 0)
+CHANGE = "INSERT INTO change (kind, body) VALUES ('test', '{}') RETURNING xid::text::bigint"
 
 
 @pytest.fixture
@@ -64,10 +65,16 @@ class Watched:
         file = await self.stores[number].create(name, purpose="shard", header=b"x")
         await file.publish()
 
-    def restart_with(self, number, content):
+    async def restart(self, first_mark=None):
+        await self.health.close()
         self.node.stop()
-        (self.node.paths[number] / history_mark.FILE).write_text(content)
+        if first_mark is not None:
+            (self.node.paths[0] / history_mark.FILE).write_text(first_mark)
         self.node.start()
+        self.rows.execute("UPDATE node SET address = %s", [self.node.address])
+        for store in self.stores:
+            await store.close()
+        self.stores = [self.node.http(0), self.node.http(1)]
 
 
 @asynccontextmanager
@@ -89,16 +96,13 @@ def mark_of(path):
 async def test_marks_follow_the_database_and_a_restarted_node_waits_for_permission(node, rows):
     async with watched(node, rows) as it:
         await it.until(it.removable, [True, True])
-        [(xid,)] = rows.execute(
-            "INSERT INTO change (kind, body) VALUES ('test', '{}') RETURNING xid::text::bigint"
-        )
+        [(xid,)] = rows.execute(CHANGE)
 
         async def are_advanced():
             return all(mark_of(path)["position"] >= xid for path in node.paths)
 
         await it.until(are_advanced, True)
-        node.stop()
-        node.start()
+        await it.restart()
 
         assert await it.removable() == [False, False]
         await it.until(it.removable, [True, True])
@@ -110,18 +114,17 @@ async def test_one_drive_that_is_ahead_holds_removals_on_all(node, rows, newer):
     async with watched(node, rows) as it:
         await it.until(it.removable, [True, True])
         await it.publish(1, SHARD)
-        await it.health.close()
         mark = mark_of(node.paths[0])
         content = {
             "position": json.dumps(mark | {"position": mark["position"] + 10**6}),
             "history": json.dumps(mark | {"history": str(uuid4())}),
             "damaged": "{",
         }[newer]
-        it.restart_with(0, content)
-        rows.execute("INSERT INTO change (kind, body) VALUES ('test', '{}')")
+        await it.restart(content)
+        [(xid,)] = rows.execute(CHANGE)
 
         async def is_the_other_advanced():
-            return mark_of(node.paths[1]) != mark
+            return mark_of(node.paths[1])["position"] >= xid
 
         await it.until(is_the_other_advanced, True)
 
