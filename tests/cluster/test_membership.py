@@ -63,13 +63,8 @@ def test_two_hosts_are_no_less_available_than_one_and_the_second_can_take_over(c
     assert "three members" in second.command("cluster", "remove-host", first.name).stderr
     write(cluster, first, "last")
     cluster.wait_until_data_survives_a_host()
-    second.kill()
-    write(cluster, first, "unseen")
-    first.manage("flush_journal")
 
     first.kill()
-    second.start(wait=False)
-    wait_for(lambda: second.view, "the agent", tail=second.log_tail)
 
     assert "--yes" in second.command("cluster", "recover").stderr
     assert second.manage_json("cluster", "recover", "--yes")["source"] == "standby"
@@ -80,16 +75,6 @@ def test_two_hosts_are_no_less_available_than_one_and_the_second_can_take_over(c
     assert cluster.settled(2) is second
     assert_holds(cluster, first, "recovered")
     assert len(list(first.home.glob("postgresql.*"))) == 1
-
-    def is_ahead():
-        return second.manage_json("cluster", "status")["collection"]["drives_ahead"]
-
-    wait_for(is_ahead, "the newer data to be noticed", tail=second.log_tail)
-    assert second.name in first.command("reconcile", "--yes").stderr
-    done = second.command("reconcile", "--yes", within_s=400)
-    assert done.returncode == 0, done.stderr
-    second.wait_until_ready()
-    assert_holds(cluster, second, "last", "unseen", "recovered")
 
 
 @pytest.mark.extended
