@@ -17,7 +17,7 @@ from objstore_features.backup import catalog, reconcile
 from objstore_features.backup.catalog import time_text
 from objstore_features.backup.destinations.opening import find_backups, served_drives
 from objstore_features.backup.postgres import recovery
-from objstore_site.local import privileges
+from objstore_site.local import database_path, privileges
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres
 from objstore_site.recovery import procedure
@@ -149,10 +149,8 @@ def lock_stopped_home() -> Path:
     if server := EmbeddedPostgres(home.database, home.sockets() / "postgresql").postmaster():
         raise BackupError(f"PostgreSQL is still running (process {server.pid}). Stop it first.")
     # A link to another disk stays, and the directory behind it is replaced.
-    data = home.database.resolve()
-    if data.is_mount():
-        raise BackupError(f"{data} is a mount point and cannot be renamed. Pass --into DIRECTORY.")
-    return data
+    database_path.make_renamable(home.database_entry)
+    return home.database.resolve()
 
 
 def refuse_other_owner(path: Path) -> None:

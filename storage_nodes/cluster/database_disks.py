@@ -90,6 +90,8 @@ class Watcher:
 def measure_here(*, was_full: bool = False) -> Measurement | None:
     """None unless this host runs an embedded server."""
     data = config().home / "postgresql"
+    if (data / "data" / "postmaster.pid").exists():
+        data /= "data"  # on a mount point
     if not (data / "postmaster.pid").exists():
         return None
     # The WAL may be linked to another file system.
