@@ -49,7 +49,6 @@ nav:
       - how-to/small-host.md
       - how-to/cluster.md
       - how-to/high-availability.md
-      - server-upgrades.md
       - how-to/tls.md
       - how-to/database.md
       - how-to/own-servers.md
@@ -101,6 +100,7 @@ nav:
       - commands.md
       - configuration.md
       - outbound.md
+      - server-upgrades.md
       - s3-compatibility.md
       - performance.md
       - repository/CHANGELOG.md

@@ -19,6 +19,7 @@ REFERENCE = {
     "performance.md",
     "s3-compatibility.md",
     "security.md",
+    "server-upgrades.md",
     "sizing.md",
     "testing.md",
     "troubleshooting.md",

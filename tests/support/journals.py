@@ -34,6 +34,8 @@ def begin() -> None:
     """The first round owes the first snapshot; take it."""
     copy_changes()
     copy_changes(SNAPSHOT)
+    # The snapshot has the database's first history, and tests count their own changes.
+    statements.changed("DELETE FROM change WHERE body ->> 'table' = 'database_history'")
 
 
 def change(kind: str = "test", number: int = 1) -> None:

@@ -25,7 +25,9 @@ from tests.support.forward_proxy import PROXY_VARIABLES, running_proxy, running_
 from tests.support.repository import REPOSITORY
 
 SECRET = bytes(32)
-SITE = SimpleNamespace(membership=Membership(address="127.0.0.1", zone="a", password="password"))
+SITE = SimpleNamespace(
+    membership=Membership(address="127.0.0.1", zone="a", password="password"), rotation=None
+)
 
 
 async def node(service):
