@@ -20,8 +20,11 @@ from storage_nodes.maintenance import checks
 from storage_nodes.models import (
     MOST_WEIGHT,
     ClusterSetting,
+    DatabaseHistory,
     DefaultPolicy,
+    DivergedRow,
     Drive,
+    DriveCoverage,
     GroupReservation,
     Node,
     Zone,
@@ -204,3 +207,30 @@ class GroupReservationAdmin(ReadOnlyAdmin):
     list_select_related = ("tenant",)
     search_fields = ("group", "tenant__name")
     ordering = ("group",)
+
+
+@admin.register(DatabaseHistory)
+class DatabaseHistoryAdmin(ReadOnlyAdmin):
+    """The starts, promotions and recoveries of the database."""
+
+    list_display = ("number", "cause", "began", "position", "is_current")
+    search_fields = ("cause",)
+    ordering = ("-number",)
+
+
+@admin.register(DriveCoverage)
+class DriveCoverageAdmin(ReadOnlyAdmin):
+    """Any drive that is not covered holds collection; see `objstore status`."""
+
+    list_display = ("drive", "state")
+    list_select_related = ("drive",)
+    search_fields = ("state",)
+    ordering = ("drive_id",)
+
+
+@admin.register(DivergedRow)
+class DivergedRowAdmin(ReadOnlyAdmin):
+    list_display = ("table_name", "key", "operation", "history")
+    search_fields = ("table_name",)
+    exclude = ("digests",)
+    ordering = ("-id",)

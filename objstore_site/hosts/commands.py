@@ -207,8 +207,8 @@ def _recover(options: Options) -> Answer:
             plan.append("It would be rolled forward from the journal on the drives that answer.")
         if survey.missing:
             plan.append(
-                "What only the missing hosts have stays unavailable until they return and"
-                " `objstore reconcile` takes it in."
+                "Writes, revocations and locks that only the missing hosts have do not apply until"
+                " they return and `objstore reconcile` takes them in."
             )
         raise CommandError(" ".join(filter(None, [*plan, objection, survey.precautions])))
     flags = [name for name in ("accept_gaps", "without_keys") if options[name]]
