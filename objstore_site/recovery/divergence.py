@@ -11,7 +11,7 @@ from uuid import UUID
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import access_tables
+from objstore_site.recovery import access_tables, columns
 from objstore_site.recovery.staging import Staged, key_of
 from storage_nodes.journal import schema
 from storage_nodes.journal.rebuild.history import History
@@ -19,7 +19,9 @@ from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.registry import TABLES
 
 # Where both histories change one of their rows, it is merged column by column.
-MERGED_BY_COLUMN = (*access_tables.IDENTITIES, "tenant", "kms_key", "bucket")
+MERGED_BY_COLUMN = (*access_tables.IDENTITIES, "tenant", "kms_key", "bucket", "bucket_document")
+# A merge decides about these by what the versions need.
+_LOCATIONS = ("segment", "remote_copy", "database_history")
 
 _OWN_HISTORIES = """
 SELECT id, first_change, lineage FROM database_history o
@@ -34,7 +36,7 @@ SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
 # Within the journal's own lineage, transaction ids tell what its files lack.
 _OWN_CHANGES = """
 INSERT INTO own_change
-SELECT kind, bucket_id, key, body - 'extents', body ? 'extents' FROM change c
+SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents' FROM change c
  WHERE (id >= %s OR %s AND (xid, id) > (%s::text::xid8, %s)
                        AND NOT pg_visible_in_snapshot(xid, %s::pg_snapshot))
    AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
@@ -47,12 +49,48 @@ INSERT INTO touched SELECT '{table}', jsonb_build_array({key}), body ->> 'operat
 _BASE = """
 INSERT INTO diverged_row (history, table_name, key, operation, digests)
 SELECT (SELECT id FROM database_history WHERE is_current), '{table}', {key}, 'base',
-       (SELECT jsonb_object_agg(key, md5(value::text)) FROM jsonb_each(to_jsonb(t)))
+       {digests}
   FROM {table} t
 """
 _MERGED = """
-INSERT INTO diverged_row (history, table_name, key, operation)
-SELECT (SELECT id FROM database_history WHERE is_current), tbl, key, op FROM merged
+INSERT INTO diverged_row (history, table_name, key, operation, digests)
+SELECT (SELECT id FROM database_history WHERE is_current), tbl, key, op,
+       CASE WHEN op = 'source' THEN content WHEN tbl = 'version' THEN content -> 'columns' END
+  FROM merged
+"""
+# The recoveries that took in something which this journal lacks.
+_FROM_ELSEWHERE = """
+SELECT history FROM diverged_row r WHERE operation = 'source' AND history = ANY (%s::uuid[])
+   AND (digests ->> 'lineage' <> %s OR digests -> 'last' > to_jsonb(%s::bigint)) AND NOT EXISTS (
+       SELECT FROM later.database_history t
+        WHERE t.id::text = r.key ->> 0 AND to_jsonb(t.position) >= r.digests -> 'position')
+"""
+_FORK_BASE = """
+INSERT INTO base SELECT table_name, key, digests FROM diverged_row r
+ WHERE operation = 'base' AND history = %s AND NOT EXISTS (
+     SELECT FROM diverged_row undone WHERE undone.operation = 'undone update'
+        AND (undone.history, undone.table_name, undone.key) = (r.history, r.table_name, r.key))
+"""
+_RECALL = """
+INSERT INTO touched
+SELECT table_name, key, replace(operation, 'undone ', ''),
+       ARRAY(SELECT jsonb_array_elements_text(digests))
+  FROM diverged_row WHERE operation NOT IN ('base', 'source')
+   AND starts_with(operation, 'undone ') = %s AND history = ANY (%s::uuid[])
+"""
+# Such a row came from the time that both histories share.
+_DELETED_THERE = """
+DELETE FROM touched USING event e, LATERAL (SELECT e.payload -> 'body' AS body) one
+ WHERE tbl = '{table}' AND op = 'insert' AND touched.key = jsonb_build_array({key})
+   AND body ->> 'table' = '{table}' AND body ->> 'operation' = 'delete'
+"""
+_UNDONE = """
+INSERT INTO merged
+SELECT '{table}', CASE WHEN o.{first} IS NULL THEN {key} ELSE {own_key} END,
+       CASE WHEN o.{first} IS NULL THEN 'undone delete' WHEN t.{first} IS NULL THEN 'undone insert'
+            ELSE 'undone update' END, '{{"columns": ["tags"]}}'
+  FROM {table} o FULL JOIN later.{table} t USING ({names})
+ WHERE {ours} IS DISTINCT FROM {theirs}
 """
 
 
@@ -77,22 +115,50 @@ def find(stage: Staged) -> None:
     stage.run_file("divergence_tables.sql")
     after, visible = journal.snapshot.header.after, journal.about["visible"]
     stage.run(_OWN_CHANGES, first_change, journal.lineage in lineages, *after, visible)
+    histories = [row[0] for row in own]
+    reached = str(journal.lineage), journal.last.xid
+    elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
+    stage.run(_RECALL, False, elsewhere)
+    for name in access_tables.IDENTITIES if elsewhere else ():
+        if not any(column.sequence for column in schema.columns(stage.connection, name)):
+            stage.run(_DELETED_THERE.format(table=name, key=_journaled_key(stage, name)))
+    stage.run(_RECALL, True, histories)
     for table in TABLES:
         if table.kind is not None:
-            names = schema.primary_key(stage.connection, table.name)
-            key = ", ".join(f"body #> '{{row,{name}}}'" for name in names)
-            stage.run(_ROWS.format(table=table.name, key=key))
-    stage.run(
-        "INSERT INTO touched SELECT table_name, key, operation, NULL FROM diverged_row"
-        " WHERE operation <> 'base' AND history = ANY (%s::uuid[])",
-        [row[0] for row in own[1:]],
-    )
-    stage.run(
-        "INSERT INTO base SELECT table_name, key, digests FROM diverged_row"
-        " WHERE operation = 'base' AND history = %s",
-        fork,
-    )
+            stage.run(_ROWS.format(table=table.name, key=_journaled_key(stage, table.name)))
+    # After such a recovery, the rows were no longer those that both histories began with.
+    if fork not in elsewhere:
+        stage.run(_FORK_BASE, fork)
     stage.run_file("touched_objects.sql")
+
+
+def _journaled_key(stage: Staged, table: str) -> str:
+    names = schema.primary_key(stage.connection, table)
+    return ", ".join(f"body #> '{{row,{name}}}'" for name in names)
+
+
+def record_undone(stage: Staged) -> None:
+    """Record what a restore takes back, so that a later merge does not carry it out again."""
+    for table in TABLES:
+        if table.name in (*_LOCATIONS, "part", "extent"):
+            continue
+        names = schema.primary_key(stage.connection, table.name)
+        if table.name == "version":
+            ours, theirs = "o.tags", "t.tags"
+        else:
+            ignored = f"'{{{','.join(table.ignore)}}}'::text[]"
+            ours, theirs = (f"to_jsonb({row}) - {ignored}" for row in "ot")
+        stage.run(
+            _UNDONE.format(
+                table=table.name,
+                names=", ".join(names),
+                first=names[0],
+                key=stage.key(table.name),
+                own_key=stage.key(table.name, "o"),
+                ours=ours,
+                theirs=theirs,
+            )
+        )
 
 
 def remember(connection: Connection, *, has_merged: bool) -> None:
@@ -101,7 +167,8 @@ def remember(connection: Connection, *, has_merged: bool) -> None:
         return
     connection.execute("SET LOCAL timezone = 'UTC'")
     for table in MERGED_BY_COLUMN:
-        connection.execute(_BASE.format(table=table, key=key_of(connection, table)))
+        key, digests = key_of(connection, table), columns.digests_of("t")
+        connection.execute(_BASE.format(table=table, key=key, digests=digests))
     if has_merged:
         connection.execute(_MERGED)
 

@@ -8,9 +8,11 @@ except that revocations and locks win on either side, and that data keeps its bu
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Any
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import access_tables, divergence, locations
+from objstore_site.recovery import access_tables, columns, divergence, kms_keys, locations
+from objstore_site.recovery.protection import revoke_grants
 from objstore_site.recovery.staging import Staged, name_of
 from storage_nodes.journal import schema
 from storage_nodes.journal.registry import BY_NAME, TABLES
@@ -35,22 +37,35 @@ INSERT INTO retained SELECT id FROM {table} t
  WHERE NOT EXISTS (SELECT FROM later.{table} o WHERE o.id = t.id) AND NOT {inserted}
     OR {deleted}
 """
-# Of a row that both sides changed, the columns that are still as they were here come from there.
-_BY_COLUMN = """
-UPDATE later.{table} t SET ({columns}) = (
-    SELECT {columns} FROM jsonb_populate_record(t, (
-        SELECT coalesce(jsonb_object_agg(one.key, one.value), '{{}}')
-          FROM jsonb_each(to_jsonb(o)) one
-         WHERE md5(one.value::text) IS DISTINCT FROM base.digests ->> one.key)))
-  FROM {table} o, base
- WHERE {own_key} = {key} AND base.tbl = '{table}' AND base.key = {key} AND {touched}
+# Neither can be switched off, and the versions of the side that has them depend on them.
+_KEEP_VERSIONING = """
+UPDATE {table} o SET object_lock = o.object_lock OR t.object_lock, versioning = t.versioning
+  FROM {other} t WHERE o.id = t.id
+   AND (t.object_lock AND NOT o.object_lock OR o.versioning = '' AND t.versioning <> '')
+"""
+# Whether the journal's row `t` is news. Its snapshot has no events, but some rows have revisions.
+_CHANGED_THERE = """
+NOT EXISTS (SELECT FROM change c WHERE c.body -> 'row' = to_jsonb(t))
+AND (to_jsonb(t) IN (SELECT payload #> '{{body,row}}' FROM event
+                      WHERE payload #>> '{{body,table}}' = '{table}')
+     OR (to_jsonb(t) ->> 'revision')::bigint > (
+         SELECT max(seq) FROM change c
+          WHERE body ? 'row' AND NOT EXISTS (SELECT FROM own_change own WHERE own.id = c.id)))
 """
 _CONFLICTS = """
 SELECT to_jsonb(t) FROM later.{table} t JOIN {table} o ON {own_key} = {key}
- WHERE {touched} AND to_jsonb(t) - %s::text[] <> to_jsonb(o) - %s::text[]
-   AND NOT EXISTS (SELECT FROM own_change c WHERE c.body -> 'row' = to_jsonb(t))
-   AND EXISTS (SELECT FROM event e WHERE e.payload #> '{{body,row}}' = to_jsonb(t)
-                  AND NOT EXISTS (SELECT FROM change c WHERE c.body = e.payload -> 'body'))
+ WHERE {touched} AND to_jsonb(t) - %s::text[] <> to_jsonb(o) - %s::text[] AND {changed_there}
+"""
+# One side edited a document that the other deleted.
+_HALF_DELETED = """
+SELECT row FROM (
+    SELECT to_jsonb(t), bucket_id FROM bucket_document t
+     WHERE {touched} AND NOT {inserted} AND id NOT IN (SELECT id FROM later.bucket_document)
+    UNION ALL
+    SELECT to_jsonb(t), bucket_id FROM later.bucket_document t WHERE {deleted} AND coalesce(
+        (SELECT digests ->> 'body' <> md5(to_jsonb(t.body)::text) FROM base
+          WHERE tbl = 'bucket_document' AND key = jsonb_build_array(t.id)), {changed_there})
+) one (row, bucket_id) WHERE bucket_id IN (SELECT id FROM bucket EXCEPT TABLE retained)
 """
 _EVENTS = """
 INSERT INTO event_delivery (target_id, bucket, key, record, dead, since, last_error, attempts)
@@ -59,6 +74,7 @@ SELECT target_id, bucket, key, record, dead, since, last_error, 0 FROM later.eve
     SELECT FROM event_delivery o WHERE (o.target_id, o.record) = (t.target_id, t.record))
  ORDER BY id
 """
+_BUCKET_NAME = "SELECT name FROM bucket WHERE id = %s"
 _COUNT = "SELECT count(*) FROM merged WHERE tbl = 'version' AND op = %s"
 
 
@@ -78,6 +94,9 @@ def merge(stage: Staged) -> Merged:
     """Raises `ConfigurationError` if the histories cannot be combined without loss."""
     result = Merged(reached=stage.report.reached, events_lost=stage.report.events_lost)
     divergence.find(stage)
+    kms_keys.combine(stage)
+    stage.run(_KEEP_VERSIONING.format(table="bucket", other="later.bucket"))
+    stage.run(_KEEP_VERSIONING.format(table="later.bucket", other="bucket"))
     for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
         stage.run_file(name)
     locations.take_segments(stage, _touched("segment"))
@@ -98,8 +117,11 @@ def merge(stage: Staged) -> Merged:
             refuses,
         )
     stage.run("UPDATE tenant SET suspended = true WHERE id IN (TABLE retained)")
+    has_returned = _touched("bucket", "insert").replace("{key}", "jsonb_build_array(t.bucket_id)")
+    result.conflicts += revoke_grants(
+        stage, f"t.bucket_id IN (TABLE retained) AND NOT {has_returned}"
+    )
     stage.run(_EVENTS)
-    stage.run("UPDATE namespace_state SET incarnation = gen_random_uuid()")
     result.versions_added = stage.run(_COUNT, "insert")[0][0]
     result.versions_removed = stage.run(_COUNT, "delete")[0][0]
     return result
@@ -128,17 +150,27 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
     is_ours = inserted if table in access_tables.IDENTITIES else touched
     stage.drop(table, f"NOT {is_ours} AND NOT {needed}")
     has_base = f"EXISTS (SELECT FROM base WHERE tbl = '{table}' AND base.key = {key})"
-    names = {"table": table, "key": key, "own_key": stage.key(table, "o"), "touched": touched}
     ignored = [*BY_NAME[table].ignore, "revision"]
-    both = _CONFLICTS.format(**names | {"touched": f"{touched} AND NOT {has_base}"})
-    conflicts = [
-        f"Both histories changed the {_noun(table)} {name_of(row)}; this database's change stays."
-        for (row,) in (stage.run(both, ignored, ignored) if table != "audit" else [])
-    ]
+    changed_there = _CHANGED_THERE.format(table=table)
+    both = _CONFLICTS.format(
+        table=table,
+        key=key,
+        own_key=stage.key(table, "o"),
+        touched=f"{touched} AND NOT {has_base}",
+        changed_there=changed_there,
+    )
+    rows = [row for (row,) in (stage.run(both, ignored, ignored) if table != "audit" else [])]
+    if table == "bucket_document":
+        half_deleted = _HALF_DELETED.format(
+            touched=touched, inserted=inserted, deleted=deleted, changed_there=changed_there
+        )
+        rows += [row for (row,) in stage.run(half_deleted)]
     if table in divergence.MERGED_BY_COLUMN:
-        columns = schema.columns(stage.connection, table)
-        listed = ", ".join(f'"{one.name}"' for one in columns if not one.is_key)
-        stage.run(_BY_COLUMN.format(columns=listed, **names))
+        rows += columns.combine(stage, table, touched)
+    conflicts = [
+        f"Both histories changed the {_describe(stage, table, row)}; this database's change stays."
+        for row in rows
+    ]
     wanted = f"NOT {touched} OR CASE WHEN {deleted} THEN {needed} ELSE {has_base} END"
     if table in ("bucket", "tenant"):
         conflicts += stage.make_way(table, f"later.{table}", table, wanted)
@@ -149,12 +181,15 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
         stage.require_placed(table, f"({wanted}) AND {needed}")
     lost = stage.unplaced(table, wanted) if table != "daily_traffic" else []
     return conflicts + [
-        f"Both histories created the {_noun(table)} {name}; this database's stays." for name in lost
+        f"Both histories created the {_describe(stage, table, row)}; this database's stays."
+        for row in lost
     ]
 
 
-def _noun(table: str) -> str:
-    return table.replace("_", " ")
+def _describe(stage: Staged, table: str, row: dict[str, Any]) -> str:
+    if table == "bucket_document" and (found := stage.run(_BUCKET_NAME, row["bucket_id"])):
+        return f"{row['kind']} of the bucket {found[0][0]}"
+    return f"{table.replace('_', ' ')} {name_of(row)}"
 
 
 def _renumber(stage: Staged, table: str) -> None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_features.backup.reconcile import MAX_LISTED
-from objstore_site.recovery import access_tables, locations
+from objstore_site.recovery import access_tables, divergence, kms_keys, locations
 from objstore_site.recovery.access_tables import DOCUMENTS
 from objstore_site.recovery.staging import Staged, name_of
 
@@ -42,7 +42,8 @@ WITH latest AS (
 )
 INSERT INTO merged
 SELECT 'version', jsonb_build_array(id), 'acl',
-       jsonb_build_object('bucket_id', bucket_id, 'key', key, 'is_null', is_null)
+       jsonb_build_object('bucket_id', bucket_id, 'key', key, 'is_null', is_null,
+                          'columns', ARRAY['acl'])
   FROM changed
 """
 # A bucket's documents are deleted in its own transaction, each with its last content.
@@ -60,9 +61,9 @@ SELECT document.* FROM event e JOIN deleted_bucket b USING (xid),
    AND e.payload #>> '{body,operation}' = 'delete' AND document.bucket_id = b.id
 """
 _IS_KNOWN = "t.bucket_id IN (SELECT id FROM later.bucket UNION SELECT id FROM deleted_bucket)"
-_UNKNOWN_GRANTS = f"""
+_GRANTS = """
 SELECT t.id, b.name, t.kind, t.body FROM bucket_document t JOIN bucket b ON b.id = t.bucket_id
- WHERE t.kind IN ('acl', 'container_acl', 'policy') AND NOT {_IS_KNOWN}
+ WHERE t.kind IN ('acl', 'container_acl', 'policy') AND {where}
 """
 _CHANGES = """
 SELECT tbl, op, key ->> 0, content, b.name, count(*) OVER ()
@@ -90,6 +91,7 @@ class Protected:
 
 def keep(stage: Staged, *, keeps_access: bool) -> Protected:
     """Without `keeps_access`, credentials and permissions go back. Locks never do."""
+    kms_keys.combine(stage)
     for name in ("versions_prepare.sql", "versions_protect.sql", "versions_apply.sql"):
         stage.run_file(name)
     remarks = _keep_buckets(stage) + _keep_tenants(stage, keeps_access)
@@ -106,6 +108,7 @@ def keep(stage: Staged, *, keeps_access: bool) -> Protected:
         "version",
     ]
     changes = stage.run(_CHANGES, listed, MAX_LISTED)
+    divergence.record_undone(stage)
     return Protected(
         kept=remarks + [_sentence(*row[:-1]) for row in changes],
         kept_count=len(remarks) + (changes[0][-1] if changes else 0),
@@ -170,7 +173,7 @@ def _keep_access(stage: Staged) -> list[str]:
         "UPDATE bucket o SET legacy_acls = t.legacy_acls FROM later.bucket t WHERE o.id = t.id"
     )
     _follow_documents(stage, f"t.kind IN {DOCUMENTS} AND {_IS_KNOWN}")
-    return [_revoke_grants(stage, *row) for row in stage.run(_UNKNOWN_GRANTS)]
+    return revoke_grants(stage, f"NOT {_IS_KNOWN}")
 
 
 def _follow_documents(stage: Staged, where: str) -> None:
@@ -178,8 +181,12 @@ def _follow_documents(stage: Staged, where: str) -> None:
     stage.take("bucket_document", f"{where} AND t.bucket_id IN (SELECT id FROM bucket)")
 
 
-def _revoke_grants(stage: Staged, document: int, bucket: str, kind: str, body: str) -> str:
-    """For a bucket whose deletion is older than the journal, so its last grants are unknown."""
+def revoke_grants(stage: Staged, where: str) -> list[str]:
+    """For the documents `t` of deleted buckets that come back, whose last grants are unknown."""
+    return [_revoke(stage, *row) for row in stage.run(_GRANTS.format(where=where))]
+
+
+def _revoke(stage: Staged, document: int, bucket: str, kind: str, body: str) -> str:
     policy = json.loads(body) if kind == "policy" else {}
     statements = policy.get("Statement", [])
     statements = statements if isinstance(statements, list) else [statements]

@@ -11,6 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from psycopg.errors import UniqueViolation
+
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
 from objstore_features.events.recovery import restore_queue
@@ -25,6 +27,12 @@ _SEQUENCES = ("version_seq", "revision_seq", "change_id_seq", "layout_epoch_seq"
 _LARGE = ("version", "extent")
 _RECORD = """
 INSERT INTO merged SELECT '{table}', {key}, '{operation}', to_jsonb(t) FROM changed t
+"""
+_SOURCE = """
+INSERT INTO merged
+SELECT 'database_history', jsonb_build_array(id), 'source',
+       jsonb_build_object('position', position, 'lineage', %s::uuid, 'last', %s::bigint)
+  FROM later.database_history WHERE is_current
 """
 _HOMELESS = "SELECT EXISTS (SELECT FROM version WHERE bucket_id NOT IN (SELECT id FROM bucket))"
 _WITH_PARENTS = """
@@ -65,14 +73,17 @@ class Staged:
             if not one.is_key and one.name not in (*ignored, *keep)
         ]
         own, theirs = (", ".join(f"{row}.{name}" for name in names) for row in "ot")
+        differs = f"{self._same(table)} AND ({where}) AND ROW({own})::text <> ROW({theirs})::text"
         if names:
-            self._record(
-                table,
-                "update",
+            update = (
                 f"UPDATE {table} o SET ({', '.join(names)}) = ROW({theirs}) FROM later.{table} t"
-                f" WHERE {self._same(table)} AND ({where})"
-                f" AND ROW({own})::text <> ROW({theirs})::text RETURNING o.*",
+                f" WHERE {differs} RETURNING o.*"
             )
+            try:
+                with self.connection.transaction():
+                    self._record(table, "update", update)
+            except UniqueViolation:
+                self._replace(table, names, differs)
         self._record(
             table,
             "insert",
@@ -81,21 +92,21 @@ class Staged:
             " ON CONFLICT DO NOTHING RETURNING *",
         )
 
-    def unplaced(self, table: str, where: str = "true") -> list[str]:
-        """The names of the rows that `take` had to leave out."""
+    def unplaced(self, table: str, where: str = "true") -> list[dict[str, Any]]:
+        """The rows that `take` had to leave out."""
         found = self.run(
             f"SELECT to_jsonb(t) FROM later.{table} t"
             f" WHERE ({where.replace('{key}', self.key(table))})"
             f" AND NOT EXISTS (SELECT FROM {table} o WHERE {self._same(table)})"
         )
-        return [name_of(row) for (row,) in found]
+        return [row for (row,) in found]
 
     def require_placed(self, table: str, where: str = "true") -> None:
         """For rows without which data would be unreadable."""
-        if names := self.unplaced(table, where):
+        if rows := self.unplaced(table, where):
             raise ConfigurationError(
-                f"Both histories have a different {table.replace('_', ' ')} named {names[0]}, so"
-                " they cannot be combined. Nothing was changed."
+                f"Both histories have a different {table.replace('_', ' ')} named"
+                f" {name_of(rows[0])}, so they cannot be combined. Nothing was changed."
             )
 
     def drop(self, table: str, where: str = "true") -> None:
@@ -122,6 +133,29 @@ class Staged:
             f" AND ({where.replace('{key}', self.key(table))}) RETURNING o.name, t.name"
         )
         return [f"There are two {table}s {old}; one is now named {new}." for old, new in renamed]
+
+    def _replace(self, table: str, names: list[str], differs: str) -> None:
+        """Update rows that pass names to each other, which PostgreSQL checks row by row."""
+        values = ", ".join(
+            f"{'t' if name in names else 'o'}.{name}"
+            for name in (f'"{one.name}"' for one in schema.columns(self.connection, table))
+        )
+        self.run(
+            f"CREATE TEMP TABLE replacement AS SELECT {values} FROM {table} o, later.{table} t"
+            f" WHERE {differs}; DELETE FROM {table} o USING replacement t WHERE {self._same(table)}"
+        )
+        insert = f"INSERT INTO {table} TABLE replacement ON CONFLICT DO NOTHING RETURNING *"
+        self._record(table, "update", insert)
+        if rows := self.run(
+            "SELECT to_jsonb(t) FROM replacement t"
+            f" WHERE NOT EXISTS (SELECT FROM {table} o WHERE {self._same(table)})"
+        ):
+            raise ConfigurationError(
+                f"The journal's {table.replace('_', ' ')} {name_of(rows[0][0])} has a name or"
+                " address that another has in this database. Change that one, and try again."
+                " Nothing was changed."
+            )
+        self.run("DROP TABLE replacement")
 
     def _same(self, table: str) -> str:
         names = schema.primary_key(self.connection, table)
@@ -156,6 +190,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     )
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
+    stage.run(_SOURCE, journal.lineage, journal.last.xid)
     yield stage
     _prune(stage)
     if stage.run(_HOMELESS)[0][0]:

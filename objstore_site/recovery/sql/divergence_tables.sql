@@ -1,5 +1,5 @@
 -- The changes that only this database has.
-CREATE TEMP TABLE own_change (kind text, bucket_id uuid, key text, body jsonb, has_extents boolean)
+CREATE TEMP TABLE own_change (id bigint, kind text, bucket_id uuid, key text, body jsonb, has_extents boolean)
     ON COMMIT DROP;
 -- The rows that they changed. `columns` is known only for versions, and may include 'extents'.
 CREATE TEMP TABLE touched (tbl text, key jsonb, op text, columns text[]) ON COMMIT DROP;

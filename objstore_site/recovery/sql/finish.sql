@@ -4,6 +4,16 @@ INSERT INTO database_history AS known
 SELECT (jsonb_populate_record(t, '{"number": 0, "is_current": false}')).* FROM later.database_history t
     ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.position);
 
+-- The cells of a namespace saw none of these changes, so they compare their whole copies.
+UPDATE namespace_state SET incarnation = gen_random_uuid();
+
+-- One history may have finished a rewrap that never saw the objects of the other.
+UPDATE kms_key k SET rewrapped_version = used.oldest
+  FROM (SELECT encryption ->> 'key' AS name, min((encryption ->> 'key_version')::integer) AS oldest
+          FROM version WHERE encryption ? 'key' GROUP BY 1) used
+ WHERE k.name = used.name AND used.oldest < k.rewrapped_version;
+SELECT owe('rewrap', name) FROM kms_key WHERE rewrapped_version < jsonb_array_length(versions) ORDER BY name;
+
 CREATE TEMP TABLE replaced_segment ON COMMIT DROP AS
 SELECT (key ->> 0)::uuid AS id, (content ->> 'epoch')::integer AS epoch FROM merged WHERE tbl = 'segment';
 DELETE FROM segment_shard WHERE segment_id IN (SELECT id FROM replaced_segment);

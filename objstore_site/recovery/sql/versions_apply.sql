@@ -20,8 +20,11 @@ CREATE TEMP TABLE changed_key ON COMMIT DROP AS
 SELECT bucket_id, key FROM incoming UNION SELECT bucket_id, key FROM version JOIN outgoing USING (id);
 INSERT INTO merged
 SELECT 'version', jsonb_build_array(id), CASE WHEN is_new THEN 'insert' ELSE 'update' END,
-       jsonb_build_object('bucket_id', bucket_id, 'key', key, 'is_null', is_null)
-  FROM incoming
+       jsonb_build_object('bucket_id', bucket_id, 'key', key, 'is_null', is_null, 'columns', ARRAY(
+           SELECT one.key FROM version v, jsonb_each(to_jsonb(v)) one
+            WHERE v.id = i.id AND one.value <> to_jsonb(i) -> one.key
+              AND one.key NOT IN ('is_latest', 'superseded_at')))
+  FROM incoming i
 UNION ALL
 SELECT 'version', jsonb_build_array(id), 'delete', NULL FROM outgoing;
 

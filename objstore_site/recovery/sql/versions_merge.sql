@@ -3,15 +3,14 @@
 CREATE TEMP TABLE own_version ON COMMIT DROP AS
 SELECT (key ->> 0)::uuid AS id, bool_or(op = 'insert') AS is_created,
        array_remove(array_agg(DISTINCT name), NULL) AS columns
-  FROM touched LEFT JOIN unnest(coalesce(
-           columns, CASE op WHEN 'update' THEN '{acl,lock_mode,lock_until,lock_hold}'::text[] END)) name ON true
+  FROM touched LEFT JOIN unnest(columns) name ON true
  WHERE tbl = 'version' GROUP BY 1;
 CREATE TEMP TABLE own_null ON COMMIT DROP AS
 SELECT DISTINCT bucket_id, key FROM own_change
  WHERE kind IN ('put', 'complete', 'marker') AND (body -> 'is_null')::boolean;
 -- Data that this database has compacted stays where it put it.
 CREATE TEMP TABLE own_location ON COMMIT DROP AS
-SELECT id FROM own_version WHERE 'extents' = ANY (columns)
+SELECT id FROM own_version WHERE columns && '{extents,tiering}'
 UNION
 SELECT e.version_id FROM touched JOIN extent e ON e.segment_id = (key ->> 0)::uuid
  WHERE tbl = 'segment' AND op = 'insert';
@@ -43,11 +42,16 @@ SELECT result.*, place.id IS NULL, false
   LATERAL (SELECT to_jsonb(v) AS ours, to_jsonb(t) AS theirs) sides,
   jsonb_populate_record(NULL::version, theirs || coalesce((
       SELECT jsonb_object_agg(key, value) FROM jsonb_each(ours) AS one (key, value)
-       WHERE one.key = ANY (own.columns) OR one.key = 'is_null' AND NOT v.is_null
-          OR one.key IN ('storage_class', 'storage_policy', 'tiering') AND place.id IS NOT NULL), '{}')
+       WHERE CASE
+           WHEN one.key IN ('storage_class', 'storage_policy', 'tiering') THEN place.id IS NOT NULL
+           -- Each copy of a replica has its own data key.
+           WHEN one.key IN ('encryption', 'parts') AND v.encryption -> 'id' IS DISTINCT FROM t.encryption -> 'id'
+               THEN place.id IS NOT NULL
+           ELSE one.key = ANY (own.columns) OR one.key = 'is_null' AND NOT v.is_null END), '{}')
       || CASE WHEN own.columns && '{lock_until,lock_hold}' THEN later.stronger_retention(ours, theirs)
               ELSE '{}' END
-      || CASE WHEN t.lock_hold AND t.hold_changed_at > v.hold_changed_at THEN '{"lock_hold": true}'::jsonb
+      || CASE WHEN t.lock_hold AND t.hold_changed_at > coalesce(v.hold_changed_at, '-infinity')
+              THEN jsonb_build_object('lock_hold', true, 'hold_changed_at', t.hold_changed_at)
               ELSE '{}' END) result
  WHERE own.id IS NOT NULL OR v::text <> t::text OR moved_there.id IS NOT NULL;
 
@@ -55,19 +59,31 @@ SELECT result.*, place.id IS NULL, false
 UPDATE version v SET rank = v.rank - (SELECT last_value FROM later.version_seq)
   FROM own_version own
  WHERE own.id = v.id AND own.is_created AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id)
-   AND EXISTS (SELECT FROM incoming i WHERE (i.bucket_id, i.key) = (v.bucket_id, v.key) AND i.is_new);
+   AND EXISTS (SELECT FROM incoming i WHERE (i.bucket_id, i.key) = (v.bucket_id, v.key)
+                  AND NOT EXISTS (SELECT FROM version same WHERE (same.id, same.rank) = (i.id, i.rank)));
 
 CREATE TEMP TABLE replaced_upload ON COMMIT DROP AS
 SELECT id FROM (SELECT id FROM upload UNION SELECT id FROM later.upload) one
  WHERE NOT EXISTS (SELECT FROM touched WHERE tbl = 'upload' AND key = jsonb_build_array(one.id));
+INSERT INTO merged
+SELECT 'upload', jsonb_build_array(id), 'update', NULL FROM replaced_upload WHERE id IN (
+    SELECT id FROM upload o FULL JOIN later.upload t USING (id) WHERE o.state IS DISTINCT FROM t.state
+    UNION
+    SELECT coalesce(o.upload_id, t.upload_id) FROM part o FULL JOIN later.part t USING (id)
+     WHERE o.id IS NULL OR t.id IS NULL);
 DELETE FROM extent USING part WHERE part.id = part_id AND upload_id IN (SELECT id FROM replaced_upload);
 DELETE FROM part WHERE upload_id IN (SELECT id FROM replaced_upload);
 DELETE FROM upload WHERE id IN (SELECT id FROM replaced_upload);
 INSERT INTO upload SELECT * FROM later.upload WHERE id IN (SELECT id FROM replaced_upload);
-INSERT INTO part SELECT * FROM later.part WHERE upload_id IN (SELECT id FROM replaced_upload);
+-- An upload that both histories continued also gets the parts whose numbers it lacks.
+WITH added AS (
+    INSERT INTO part SELECT * FROM later.part
+     WHERE upload_id IN (SELECT id FROM replaced_upload UNION SELECT id FROM upload WHERE state = 'open')
+        ON CONFLICT DO NOTHING RETURNING id
+)
 INSERT INTO extent (part_id, position, segment_id, "offset", record_size, skip, length)
 SELECT part_id, position, segment_id, "offset", record_size, skip, length
-  FROM later.extent JOIN later.part p ON p.id = part_id WHERE p.upload_id IN (SELECT id FROM replaced_upload);
+  FROM later.extent JOIN added ON added.id = part_id;
 
 -- The other history may have finished them, and they start again by themselves.
 SELECT drop_transfer(id) FROM tier_transfer;

@@ -1,0 +1,74 @@
+"""Merges a row that both histories changed, given what it was when they diverged."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from psycopg.types.json import Jsonb
+
+from objstore_site.recovery.staging import Staged
+from storage_nodes.journal import schema
+
+# Lists and mappings in which each item is a right of its own.
+_ITEMIZED = ("attached_policies", "inline_policies", "client_ids")
+# Columns that make sense only together.
+_GROUPS = {"iam_policy": {"versions", "default_version", "last_version"}}
+_INCIDENTAL = {"revision", "changed", "last_login", "last_step", "rotated", "rewrapped_version"}
+
+_ROWS = """
+SELECT {key}, to_jsonb(t), base.digests, {ours}, {theirs}
+  FROM later.{table} t JOIN {table} o ON {own_key} = {key}
+  JOIN base ON base.tbl = '{table}' AND base.key = {key} WHERE {touched}
+"""
+_KEEP = """
+UPDATE later.{table} t SET ({columns}) = (
+    SELECT {columns} FROM jsonb_populate_record(t, %s || (
+        SELECT coalesce(jsonb_object_agg(key, value), '{{}}') FROM jsonb_each(to_jsonb(o))
+         WHERE key = ANY (%s::text[]))))
+  FROM {table} o WHERE {own_key} = {key} AND {key} = %s
+"""
+
+
+def digests_of(row: str) -> str:
+    """SQL for a digest of each column of a row. Itemized columns are kept whole."""
+    return (
+        f"(SELECT jsonb_object_agg(key, CASE WHEN key IN {_ITEMIZED} THEN value"
+        f" ELSE to_jsonb(md5(value::text)) END) FROM jsonb_each(to_jsonb({row})))"
+    )
+
+
+def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
+    """Add this database's changes to the journal's rows. Returns those that lose a change."""
+    names = {"table": table, "key": stage.key(table), "own_key": stage.key(table, "o")}
+    listed = (one.name for one in schema.columns(stage.connection, table) if not one.is_key)
+    keep = _KEEP.format(columns=", ".join(f'"{name}"' for name in listed), **names)
+    query = _ROWS.format(ours=digests_of("o"), theirs=digests_of("t"), touched=touched, **names)
+    conflicts = []
+    for key, row, base, ours, theirs in stage.run(query):
+        kept = {name for name in ours if ours[name] != base.get(name)}
+        if kept & _GROUPS.get(table, set()):
+            kept |= _GROUPS[table]
+        items, has_conflict = {}, False
+        for name in kept - _INCIDENTAL:
+            sides = base.get(name), ours[name], theirs[name]
+            if name in _ITEMIZED and name in base:
+                items[name], is_lost = _combine_items(*sides)
+            else:
+                is_lost = theirs[name] not in sides[:2]
+            has_conflict |= is_lost
+        stage.run(keep, Jsonb(items), list(kept - items.keys()), Jsonb(key))
+        if has_conflict:
+            conflicts.append(row)
+    return conflicts
+
+
+def _combine_items(base: Any, ours: Any, theirs: Any) -> tuple[Any, bool]:
+    """A removal on either side stands. Also returns whether an edit of the journal is lost."""
+    removed = {name for name in base if name not in ours or name not in theirs}
+    names = [name for name in dict.fromkeys([*ours, *theirs]) if name not in removed]
+    if isinstance(ours, list):
+        return names, False
+    edited = {name: value for name, value in ours.items() if value != base.get(name)}
+    merged = {name: (theirs | edited)[name] for name in names}
+    is_lost = any(theirs[name] not in (base.get(name), merged.get(name)) for name in theirs)
+    return merged, is_lost

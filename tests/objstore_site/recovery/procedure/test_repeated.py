@@ -1,0 +1,122 @@
+"""A merge that follows another recovery, while a host is still away."""
+
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+
+from buckets import control
+from objstore_core.tenants import credentials
+from objstore_site.recovery import procedure
+from tests.objstore_site.recovery.procedure.test_collisions import begin_upload, send_part
+from tests.objstore_site.recovery.procedure.test_merging import (
+    HOLD,
+    change,
+    new_key,
+    tenant_without_keys,
+)
+from tests.support.journals import begin, copy_changes
+
+AWAY = (3, 6, 9, 12)
+_TABLES = """
+SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace
+   AND relkind IN ('r', 'p') AND NOT relispartition
+"""
+
+
+def make_journal_newer(copy):
+    """The harness leaves no marks, so the journal's numbers must show that it is newer."""
+    copy.sql("DELETE FROM journal_state")
+    copy.sql(
+        "INSERT INTO journal_state (lineage, origin, number, snapshot, xid)"
+        " VALUES (gen_random_uuid(), journal_origin(), 0, 0, change_horizon())"
+    )
+
+
+@contextmanager
+def another_history(source):
+    """The original's rows and journal are afterwards as they were before the block."""
+    copy_changes()
+    files = {store: dict(store.shards) for store in source.storage.everything.values()}
+    with psycopg.connect(source.url, autocommit=True) as connection:
+        tables = [table for (table,) in connection.execute(_TABLES)]
+        for table in tables:
+            connection.execute(f"CREATE TEMP TABLE saved_{table} AS TABLE {table}")
+        connection.execute("SELECT history_begin('start'); DELETE FROM journal_state")
+        begin()
+        yield
+        connection.execute("SET session_replication_role = replica")
+        for table in tables:
+            connection.execute(f"DELETE FROM {table}")
+            with connection.cursor().copy(f"COPY saved_{table} TO STDOUT") as reading:
+                content = b"".join(map(bytes, reading))
+            with connection.cursor().copy(f"COPY {table} FROM STDIN") as writing:
+                writing.write(content)
+    for store, held in files.items():
+        store.shards.clear()
+        store.shards.update(held)
+
+
+def test_a_host_that_returns_does_not_undo_a_restore(source, copy):
+    tenant_without_keys()
+    bucket, emptied = source.bucket(""), source.bucket("")
+    source.do(emptied, "put", "deleted by mistake", b"1")
+    key = new_key()
+    bucket_id = control.get(bucket.bucket).id
+    control.put_document(bucket_id, "tagging", "right")
+    copy.fork()
+    control.put_document(bucket_id, "tagging", "wrong")
+    source.do(emptied, "delete", "deleted by mistake")
+    control.delete(control.get(emptied.bucket).id)
+    source.do(bucket, "put", "given up", b"22")
+    copy.restore(without=AWAY)
+    make_journal_newer(copy)
+    credentials.delete(key)
+
+    copy.recover()
+
+    assert copy.versions() == [("deleted by mistake", 1)]
+    assert copy.column("SELECT body FROM bucket_document") == ["right"]
+    assert key not in copy.column("SELECT id FROM access_key")
+
+
+def test_a_longer_journal_revokes_what_an_earlier_merge_took_from_it(source, copy):
+    tenant_without_keys()
+    copy.fork(recovered=True)
+    key = new_key()
+    make_journal_newer(copy)
+    assert copy.recover(without=AWAY).merged
+    make_journal_newer(copy)
+    credentials.delete(key)
+
+    assert copy.recover().merged
+
+    assert copy.column("SELECT id FROM access_key") == []
+
+
+@pytest.mark.parametrize("recovered", [False, True])
+def test_what_a_recovery_took_from_another_history_survives_the_next_merge(source, copy, recovered):
+    tenant_without_keys()
+    bucket = source.bucket("Enabled")
+    source.do(bucket, "put", "old", b"1")
+    revoked = new_key()
+    copy.fork(recovered=recovered)
+    with another_history(source):
+        source.do(bucket, "put", "second history", b"22")
+        change(source, bucket, "old", {"tags": {"a": "b"}})
+        send_part(source, bucket, begin_upload(source, bucket), 1)
+        credentials.delete(revoked)
+        make_journal_newer(copy)
+        assert copy.recover(cause=procedure.RESTORE, without=AWAY).merged
+    make_journal_newer(copy)
+    source.do(bucket, "put", "first history", b"333")
+    change(source, bucket, "old", HOLD | {"acl": "private"})
+
+    assert copy.recover().merged
+
+    assert copy.versions() == [("first history", 3), ("old", 1), ("second history", 2)]
+    assert copy.sql("SELECT tags, lock_hold, acl FROM version WHERE key = 'old'") == [
+        ({"a": "b"}, True, "private")
+    ]
+    assert copy.column("SELECT number FROM part") == [1]
+    assert revoked not in copy.column("SELECT id FROM access_key")
