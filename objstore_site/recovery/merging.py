@@ -7,12 +7,13 @@ except that revocations and locks win on either side, and that data keeps its bu
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_core.base.errors import ConfigurationError
 from objstore_site.recovery import access_tables, columns, divergence, kms_keys, locations
-from objstore_site.recovery.protection import revoke_grants
+from objstore_site.recovery.protection import revoke_grants, statements_of
 from objstore_site.recovery.staging import Staged, name_of
 from storage_nodes.journal import schema
 from storage_nodes.journal.registry import BY_NAME, TABLES
@@ -74,6 +75,12 @@ SELECT target_id, bucket, key, record, dead, since, last_error, 0 FROM later.eve
     SELECT FROM event_delivery o WHERE (o.target_id, o.record) = (t.target_id, t.record))
  ORDER BY id
 """
+_THEIR_POLICIES = "SELECT bucket_id::text, body FROM later.bucket_document WHERE kind = 'policy'"
+_OWN_POLICY = """
+SELECT body, name FROM bucket_document JOIN bucket b ON b.id = bucket_id
+ WHERE bucket_id = %s AND kind = 'policy'
+"""
+_SET_POLICY = "UPDATE bucket_document SET body = %s WHERE bucket_id = %s AND kind = 'policy'"
 _BUCKET_NAME = "SELECT name FROM bucket WHERE id = %s"
 _COUNT = "SELECT count(*) FROM merged WHERE tbl = 'version' AND op = %s"
 
@@ -143,6 +150,9 @@ def _is_settled(stage: Staged, table: str) -> str:
 def _merge_table(stage: Staged, table: str) -> list[str]:
     """Returns the conflicts."""
     key = stage.key(table)
+    policies: dict[str, str] = dict(
+        stage.run(_THEIR_POLICIES) if table == "bucket_document" else []
+    )
     touched, inserted, deleted = (
         _touched(table, operation).replace("{key}", key) for operation in ("", "insert", "delete")
     )
@@ -180,10 +190,34 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
     if table in ("bucket", "tenant", "kms_key", "storage_class", "drive", "node", "zone"):
         stage.require_placed(table, f"({wanted}) AND {needed}")
     lost = stage.unplaced(table, wanted) if table != "daily_traffic" else []
+    for row in (*rows, *lost) if policies else ():
+        if row["kind"] == "policy" and row["bucket_id"] in policies:
+            conflicts += _keep_denials(stage, row["bucket_id"], policies[row["bucket_id"]])
     return conflicts + [
         f"Both histories created the {_describe(stage, table, row)}; this database's stays."
         for row in lost
     ]
+
+
+def _keep_denials(stage: Staged, bucket_id: str, theirs: str) -> list[str]:
+    """Add the journal's Deny statements to a bucket policy that both sides have written."""
+    for own, name in stage.run(_OWN_POLICY, bucket_id):
+        policy = json.loads(own)
+        present = [_without_sid(one) for one in statements_of(policy)]
+        denials = [
+            _without_sid(one)
+            for one in statements_of(json.loads(theirs))
+            if one.get("Effect") == "Deny" and _without_sid(one) not in present
+        ]
+        if denials:
+            body = json.dumps(policy | {"Statement": [*statements_of(policy), *denials]})
+            stage.run(_SET_POLICY, body, bucket_id)
+            return [f"The policy of the bucket {name} also has the other history's denials now."]
+    return []
+
+
+def _without_sid(statement: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in statement.items() if name != "Sid"}
 
 
 def _describe(stage: Staged, table: str, row: dict[str, Any]) -> str:

@@ -105,6 +105,8 @@ def keep(stage: Staged, *, keeps_access: bool) -> Protected:
         "kms_key",
         "bucket",
         "bucket_document",
+        "remote",
+        "event_target",
         "version",
     ]
     changes = stage.run(_CHANGES, listed, MAX_LISTED)
@@ -173,7 +175,22 @@ def _keep_access(stage: Staged) -> list[str]:
         "UPDATE bucket o SET legacy_acls = t.legacy_acls FROM later.bucket t WHERE o.id = t.id"
     )
     _follow_documents(stage, f"t.kind IN {DOCUMENTS} AND {_IS_KNOWN}")
+    _keep_recipients_removed(stage)
     return revoke_grants(stage, f"NOT {_IS_KNOWN}")
+
+
+def _keep_recipients_removed(stage: Staged) -> None:
+    """A remote, replication rule or event target that was removed gets no data again."""
+    for table in ("remote", "event_target"):
+        stage.drop(table)
+        stage.take(table, "t.tenant_id IS NULL OR t.tenant_id IN (SELECT id FROM tenant)")
+    stage.drop("replication_link")
+    is_affected = (
+        "t.bucket_id IN (SELECT (content ->> 'bucket_id')::uuid FROM merged"
+        " WHERE tbl = 'replication_link' AND op = 'delete')"
+    )
+    _follow_documents(stage, f"t.kind = 'replication' AND {is_affected}")
+    stage.take("replication_link", is_affected)
 
 
 def _follow_documents(stage: Staged, where: str) -> None:
@@ -186,11 +203,15 @@ def revoke_grants(stage: Staged, where: str) -> list[str]:
     return [_revoke(stage, *row) for row in stage.run(_GRANTS.format(where=where))]
 
 
+def statements_of(policy: dict[str, Any]) -> list[dict[str, Any]]:
+    """A policy may have a single statement instead of a list."""
+    found = policy.get("Statement", [])
+    return found if isinstance(found, list) else [found]
+
+
 def _revoke(stage: Staged, document: int, bucket: str, kind: str, body: str) -> str:
     policy = json.loads(body) if kind == "policy" else {}
-    statements = policy.get("Statement", [])
-    statements = statements if isinstance(statements, list) else [statements]
-    if denials := [one for one in statements if one.get("Effect") == "Deny"]:
+    if denials := [one for one in statements_of(policy) if one.get("Effect") == "Deny"]:
         body = json.dumps(policy | {"Statement": denials})
         stage.run("UPDATE bucket_document SET body = %s WHERE id = %s", body, document)
     else:

@@ -186,7 +186,7 @@ def test_a_lost_change_of_a_bucket_policy_is_named(source, copy, recovered, ther
     with copy.in_copy():
         edits[here]()
 
-    [conflict] = copy.recover().merged.conflicts
+    conflict = copy.recover().merged.conflicts[0]
 
     assert f"the policy of the bucket {name}" in conflict
 

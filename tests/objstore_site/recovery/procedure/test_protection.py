@@ -11,6 +11,8 @@ from objstore_core.base import clock
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import accounts, credentials
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
+from objstore_features.events.models import EventTarget
+from objstore_features.replication.models import Link, Remote
 from tests.objstore_site.recovery.procedure.test_merging import (
     HOLD,
     change,
@@ -184,3 +186,36 @@ def test_sessions_end_because_their_revocation_is_not_journaled(copy):
     copy.restore()
 
     assert copy.column("SELECT session_key FROM django_session") == []
+
+
+def test_removed_remotes_and_event_targets_get_no_data_again(source, copy):
+    bucket_id = control.get(source.bucket("Enabled").bucket).id
+    remote = Remote.objects.create(name="partner", secret=b"", is_objstore=False)
+    Link.objects.create(bucket_id=bucket_id, remote=remote, destination="partner/copy")
+    control.put_document(bucket_id, "replication", "rules")
+    EventTarget.objects.create(name="hook", kind="webhook", secret=b"")
+    copy.fork()
+    control.delete_document(bucket_id, "replication")
+    for model in (Link, Remote, EventTarget):
+        model.objects.all().delete()
+
+    protected = copy.restore()
+
+    for table in ("remote", "replication_link", "event_target", "bucket_document"):
+        assert copy.column(f"SELECT count(*) FROM {table}") == [0]
+    assert "The remote partner stays deleted." in protected.kept
+
+
+@pytest.mark.parametrize("recovered", [False, True])
+def test_a_denial_survives_a_merge_with_another_edit_of_the_policy(source, copy, recovered):
+    bucket_id = control.get(source.bucket("").bucket).id
+    control.put_document(bucket_id, "policy", policy(ALLOW))
+    copy.fork(recovered=recovered)
+    control.put_document(bucket_id, "policy", policy(ALLOW, DENY))
+    edited = ALLOW | {"Action": "s3:*"}
+    with copy.in_copy():
+        control.put_document(bucket_id, "policy", policy(edited))
+
+    copy.recover()
+
+    assert policies(copy) == [[edited, DENY]]
