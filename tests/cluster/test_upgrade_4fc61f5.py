@@ -7,6 +7,7 @@ import hashlib
 import json
 
 import boto3
+import psycopg
 import pytest
 from botocore import UNSIGNED
 
@@ -114,6 +115,11 @@ def check_replication(store, rest):
     rest("PATCH", "buckets/replica/limits", {"quota_objects": None})
 
     def status():
+        # One more refusal before the quota was lifted would delay the next attempt by minutes.
+        with psycopg.connect(store.database_url) as database:
+            database.execute(
+                "UPDATE replication_transfer SET retry_at = now() WHERE retry_at > now()"
+            )
         return s3.head_object(Bucket="source", Key="refused")["ReplicationStatus"]
 
     wait_for(lambda: status() == "COMPLETED", "the refused replica", tail=store.log_tail)
