@@ -14,8 +14,8 @@ PAGES = sorted(
     for page in REPOSITORY.glob(pattern)
     if page.name not in ("commands.md", "configuration.md")  # These are generated.
 )
-# Process titles, constants of a format, and a command of Django's.
-NOT_COMMANDS = re.compile(r"gateway$|node --number|[a-z ]+ 1$|changepassword")
+# Process titles, constants of a format, and commands of Django and Patroni.
+NOT_COMMANDS = re.compile(r"gateway$|node --number|[a-z ]+ 1$|changepassword|cluster patronictl ")
 
 
 def found(pattern):
