@@ -17,9 +17,11 @@ from objstore_site.recovery.protection import Protected
 from storage_nodes.cluster.status_text import size_text
 
 _MAX_PRINTED = 50
+# A version's own time may be earlier than its commit: it is rounded, or that of its source.
 _WRITTEN_SINCE = """
 SELECT b.name, count(*), sum(v.size)::bigint FROM version v JOIN bucket b ON b.id = v.bucket_id
- WHERE v.last_modified > %s AND NOT v.is_marker
+ WHERE NOT v.is_marker AND (v.last_modified > %(time)s OR v.id IN (
+    SELECT (body ->> 'id')::uuid FROM change WHERE kind IN ('put', 'complete') AND at > %(time)s))
    AND NOT v.lock_hold AND (v.lock_until > now()) IS NOT TRUE
  GROUP BY 1 ORDER BY 1
 """
@@ -49,7 +51,7 @@ def written_since(time: datetime) -> list[dict[str, Any]]:
     """What a restore to that time would lose, according to the running database."""
     return [
         {"bucket": bucket, "versions": count, "size_bytes": size}
-        for bucket, count, size in statements.rows(_WRITTEN_SINCE, time)
+        for bucket, count, size in statements.rows(_WRITTEN_SINCE, time=time)
     ]
 
 
