@@ -105,10 +105,15 @@ class FromOwnCopy:
         self.report, self.found_damage = done.stdout.strip(), done.returncode == DAMAGE_FOUND
 
 
-def flush_journal() -> None:
+def flush_journal(*, is_required: bool = False) -> None:
     """Before a running cluster pauses, so that the journal has its last revocations and locks."""
     command = [*python_command("objstore_site.manage"), "flush_journal"]
-    subprocess.run(command, capture_output=True, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode and is_required:
+        raise BackupError(
+            f"{done.stderr.strip()} The restore would lose the latest changes, so nothing was"
+            " changed. Try again, or accept that with --accept-gaps."
+        )
 
 
 def _copy_for_promotion(former: Path, data: Path) -> None:

@@ -225,7 +225,7 @@ class Command(NounCommand):
         if not options["yes"] and (survey.reports or survey.missing):
             raise CommandError(f"{plan} All hosts would pause and go back. {survey.precautions}")
         if is_running:
-            flush_journal()
+            flush_journal(is_required=not options["accept_gaps"])
         recovery.recover(survey, source, self.stderr.write)
         if source.found_damage:
             self._verdict = "The database is restored, but not all of its objects were found."
