@@ -1,10 +1,10 @@
 """A lost drive is repaired while a tier is silent, a link is slow and a webhook hangs."""
 
 import os
-import shutil
 import socket
 import threading
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import psutil
@@ -13,6 +13,7 @@ import pytest
 
 from benchmarks import processes
 from tests.support.accounts import patient_client
+from tests.support.faults import remove_drive
 from tests.support.local_store import SMALL, running_store, wait_for
 from tests.support.webhook import webhook
 
@@ -113,7 +114,7 @@ def test_a_lost_drive_is_repaired_while_every_outside_party_stalls():
             pytest.fail("no external worker runs")
 
         drive, path = database.execute(FULLEST).fetchone()
-        shutil.rmtree(path)
+        remove_drive(Path(path))
 
         wait_for(
             lambda: database.execute(ON_DRIVE, [drive]).fetchone() == (0,),

@@ -69,4 +69,5 @@ def drive_folders(home: Path) -> list[Path]:
 
 def remove_drive(folder: Path) -> None:
     """As if the disk had been pulled out and thrown away."""
-    shutil.rmtree(folder)
+    # A running node may write into the directory faster than it is emptied.
+    shutil.rmtree(folder.rename(f"{folder}.thrown"), ignore_errors=True)
