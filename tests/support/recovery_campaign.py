@@ -45,11 +45,14 @@ class RecoveryCampaign:
         self.cluster.wait_until_data_survives_a_host()
         promised = self._status()["service"]["survives_a_host"]
         victim = self.chance.choice(self.cluster.hosts)
-        victim.kill()
-        if promised or victim is not self.primary:
-            self.model.check(self.cluster.running[0])
-            self.model.put(self.cluster.running[0])
-        victim.start(wait=False)
+        with self.model.writing():
+            self.model.put(victim)
+            victim.kill()
+            if promised or victim is not self.primary:
+                self.model.check(self.cluster.running[0])
+                self.model.put(self.cluster.running[0])
+            victim.start(wait=False)
+            self._settle()
 
     def stale_host(self, *options):
         """A host that has missed changes is recovered alone, and then the others return."""
@@ -71,12 +74,13 @@ class RecoveryCampaign:
         self.model.put(survivor)
         if not self.holds:
             self._sql(_WITHOUT_HOLDS, survivor)
-        for host in others:
-            host.start(wait=False)
-        self._settle()
-        wait_for(lambda: not self._status()["collection"]["drives_unverified"], "the drives")
-        self._collect()
-        self._command(self.primary, "reconcile", "--yes")
+        with self.model.writing():
+            for host in others:
+                host.start(wait=False)
+            self._settle()
+            wait_for(lambda: not self._status()["collection"]["drives_unverified"], "the drives")
+            self._collect()
+            self._command(self.primary, "reconcile", "--yes")
 
     def rebuild(self):
         self.stale_host("--from", "journal")
@@ -84,7 +88,8 @@ class RecoveryCampaign:
     def restore(self):
         self._command(self.primary, "backup", "create")
         self.model.work(self.primary)
-        self._command(self.chance.choice(self.cluster.hosts), "backup", "restore", "--yes")
+        with self.model.writing():
+            self._command(self.chance.choice(self.cluster.hosts), "backup", "restore", "--yes")
 
     def restore_to(self):
         self._command(self.primary, "backup", "create")
@@ -104,7 +109,8 @@ class RecoveryCampaign:
 
     def rotate(self):
         which = self.chance.choice([("master",), ("node", "--grace", "12")])
-        self._command(self.chance.choice(self.cluster.hosts), "keys", "rotate", *which)
+        with self.model.writing():
+            self._command(self.chance.choice(self.cluster.hosts), "keys", "rotate", *which)
 
     def _settle(self):
         for host in self.cluster.hosts:

@@ -1,5 +1,9 @@
 """Clients that write, delete, lock and revoke, and the model of what the store owes them."""
 
+import itertools
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
@@ -10,6 +14,7 @@ from tests.support.local_store import wait_for
 
 BUCKET = "campaign"
 SIZES = (1, 3_000, 70_000, 700_000)
+BACKGROUND = "background"
 
 
 @dataclass(frozen=True)
@@ -38,6 +43,35 @@ class Model:
         chosen = kinds + self.chance.choices(kinds[:3], k=max(0, steps - len(kinds)))
         for step in self.chance.sample(chosen, len(chosen)):
             step(host)
+
+    @contextmanager
+    def writing(self):
+        """A client goes from host to host meanwhile. What is acknowledged to it is owed too."""
+        stop, keys = threading.Event(), self.cluster.access
+        once = {"retries": {"total_max_attempts": 1}, "read_timeout": 10}
+        clients = [
+            client_for(host.endpoint, keys.access_key, keys.secret_key, **once)
+            for host in self.cluster.hosts
+        ]
+
+        def write():
+            acknowledged = {}
+            for number, client in enumerate(itertools.cycle(clients)):
+                if stop.wait(0.3):
+                    break
+                body = b"%d " % number * (1, 500, 20_000)[number % 3]
+                with suppress(BotoCoreError, ClientError):
+                    answer = client.put_object(Bucket=BUCKET, Key=BACKGROUND, Body=body)
+                    acknowledged[answer["VersionId"]] = Version(BACKGROUND, body)
+            return acknowledged
+
+        with ThreadPoolExecutor(1) as pool:
+            written = pool.submit(write)
+            try:
+                yield
+            finally:
+                stop.set()
+        self.versions |= written.result()
 
     def put(self, host, size=None):
         self._written += 1
@@ -90,16 +124,29 @@ class Model:
                 refusal = _code(lambda: self._retried(host, "delete_object", **named))  # noqa: B023
                 assert refusal == "AccessDenied", f"the locked {named} was deleted"
         # A PUT that was repeated may have left a version that was never acknowledged.
-        listed = self._retried(host, "list_object_versions").get("Versions", [])
-        revived = self.deleted.keys() & {one["VersionId"] for one in listed}
+        revived = self.deleted.keys() & set(self._listed(host))
         assert not revived, f"deleted versions are back: {revived}"
         for key in self.keys + self.revoked:
             client = client_for(host.endpoint, key["access_key"], key["secret_key"])
             works = _code(client.list_buckets) is None
             assert works == (key in self.keys), f"the key {key['access_key']} works: {works}"
 
+    def _listed(self, host):
+        after = {}
+        while True:
+            page = self._retried(host, "list_object_versions", **after)
+            yield from (one["VersionId"] for one in page.get("Versions", []))
+            if not page["IsTruncated"]:
+                return
+            after = {name: page[f"Next{name}"] for name in ("KeyMarker", "VersionIdMarker")}
+
     def _unlocked(self):
-        names = [name for name, one in self.versions.items() if not one.is_locked]
+        """Not of the background, whose number of versions does not follow from the seed."""
+        names = [
+            name
+            for name, one in self.versions.items()
+            if not one.is_locked and one.key != BACKGROUND
+        ]
         return self.chance.choice(names) if names else None
 
     def _s3(self, host):
