@@ -1,5 +1,6 @@
 """Fifty seeded sequences of faults and recoveries, on clusters of two and three hosts."""
 
+import shutil
 from functools import partial
 
 from tests.support.recovery_campaign import episodes_of, recovery_campaign
@@ -14,5 +15,11 @@ def runs():
 def recoveries(home, *, seed):
     hosts, episodes = 2 + seed % 2, episodes_of(seed)
     with recovery_campaign(seed, hosts) as campaign:
-        campaign.run(episodes)
+        try:
+            campaign.run(episodes)
+        except Exception:
+            for host in campaign.cluster.hosts:
+                logs = shutil.copytree(host.home / "logs", home / host.root.name)
+                shutil.copy(host.home / "runner.log", logs)
+            raise
         return f"{hosts} hosts, {', '.join(episodes)}: {len(campaign.model.versions)} versions read"
