@@ -71,6 +71,8 @@ class Recloner:
             await self._give_up(now, "")
         elif now.own.is_failover_paused:
             await self._give_up(now, "It is not cloned again while Patroni is paused.")
+        elif primary is None and self.is_cloning:
+            self._stalled.duration_s(False)  # one late report must not undo hours of copying
         elif primary is None or primary.profile.name == self._site.name:
             await self._give_up(now, "")
         elif not now.own.has_quorum:

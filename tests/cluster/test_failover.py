@@ -36,7 +36,12 @@ def test_the_first_host_is_killed_and_nothing_is_lost():
         s3 = cluster.client(third)
         for key, body in (written | {"after": b"after"}).items():
             assert s3.get_object(Bucket="kept", Key=key)["Body"].read() == body
-        wait_for(lambda: second.view.redis == third.view.redis != first.name, "one Redis for both")
+
+        def share_a_redis():
+            used = {view.redis if (view := host.view) else "" for host in (second, third)}
+            return used in ({second.name}, {third.name})
+
+        wait_for(share_a_redis, "one Redis for both")
         third.manage("jobs", "run", "usage", "--wait")
 
 

@@ -55,8 +55,9 @@ def wait_for_status(cluster, host, fails_over, text=""):
 
 def test_no_failover_is_promised_while_a_standbys_etcd_or_patroni_hangs(cluster):
     primary = cluster.settled()
-    standby = next(host for host in cluster.hosts if host is not primary)
     for name, text in (("etcd", "The etcd on"), ("patroni", "Patroni on")):
+        # An etcd leader that wakes up may revoke the leases, and so move the primary.
+        standby = next(host for host in cluster.hosts if host is not primary)
         process = server(standby, name)
         process.send_signal(signal.SIGSTOP)
         try:
@@ -92,7 +93,8 @@ def test_standbys_keep_their_copies_until_they_can_be_cloned_and_then_take_turns
     wait_for_status(cluster, primary, False, "Replication from the primary fails")
 
     primary.manage("cluster", "patronictl", "pause")
-    wait_for(lambda: all(host.view.is_failover_paused for host in standbys), "the pause")
+    for host in standbys:
+        wait_for(lambda host=host: (view := host.view) and view.is_failover_paused, "the pause")
     rules.write_text(allowing)
     sql(primary, "SELECT pg_reload_conf()")
     wait_for_status(cluster, primary, False, "not cloned again while Patroni is paused")
@@ -106,7 +108,7 @@ def test_standbys_keep_their_copies_until_they_can_be_cloned_and_then_take_turns
     for host in standbys:
         log = (host.home / "logs" / "agent.log").read_text().splitlines()
         events = [line for line in log if re.search("so it is cloned again|is streaming", line)]
-        turns.append([json.loads(line)["time"] for line in events])
+        turns.append([json.loads(line)["time"] for line in events[-2:]])  # a clone may be repeated
     earlier, later = sorted(turns)
     assert earlier[-1] <= later[0]
     linked = cluster.hosts[1]
