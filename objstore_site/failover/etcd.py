@@ -91,7 +91,9 @@ class Etcd:
 
     async def lease_left_s(self, lease: int) -> int:
         """Rounded down; 0 if it has expired."""
-        return max(0, int((await self._call("lease/timetolive", {"ID": lease})).get("TTL", 0)))
+        answer = await self._call("lease/timetolive", {"ID": lease})
+        # While etcd's leader changes, it may say that a lease lasts for centuries.
+        return max(0, min(int(answer.get("TTL", 0)), int(answer.get("grantedTTL", 0))))
 
     async def status(self) -> Status:
         answer = await self._call("maintenance/status", {})

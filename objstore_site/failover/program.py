@@ -24,6 +24,7 @@ class Program:
     home: Path
     account: privileges.Account | None = None
     reached: tuple[Path, ...] = ()
+    at_parents_death: signal.Signals = signal.SIGTERM
 
     def start(self, command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
         # A user's ETCD_*, PATRONI_* and PG* variables must not change the servers.
@@ -39,6 +40,6 @@ class Program:
                 env={"LC_ALL": "C", "PYTHONUTF8": "1", "PATH": os.defpath, **inherited, **own},
                 start_new_session=True,
                 preexec_fn=privileges.becoming(
-                    self.account, list(self.reached), at_parents_death=signal.SIGTERM
+                    self.account, list(self.reached), at_parents_death=self.at_parents_death
                 ),
             )

@@ -20,6 +20,7 @@ from objstore_site.failover import (
     certificates,
     clones,
     data_directory,
+    etcd_stop,
     etcd_versions,
     members,
     rotation,
@@ -143,7 +144,7 @@ class ClusterServers:
         self._stop_redis()
         if self._plain is not None:
             self._plain.stop()
-        self._end("etcd")
+        self._stop_etcd()
         self._end("agent")
         view_file(self.site.config.home).unlink(missing_ok=True)
 
@@ -189,7 +190,7 @@ class ClusterServers:
         if self._patroni_text:
             if not password:
                 self._write_certificates(site)
-                self._end("etcd")  # it reads the authorities only at its start
+                self._stop_etcd()  # it reads the authorities only at its start
                 self._needs_reload = True
             self._configured_for = None
         if password or site.uses_tls:
@@ -237,7 +238,7 @@ class ClusterServers:
         if not host.is_member:
             self._stop_database()
             self._stop_redis()
-            self._end("etcd")
+            self._stop_etcd()
             return []
         if not self._patroni_text:
             self._take_over(roster)
@@ -281,7 +282,7 @@ class ClusterServers:
         roster = view.roster
         host, data = self.site.own_entry(roster), self.site.etcd_data(roster)
         if not host.runs_etcd or data != self._etcd_data:
-            self._end("etcd")
+            self._stop_etcd()
         # The coordinator gives a voter that has lost its data a new seat.
         has_forgotten = host.role is Role.VOTER and len(roster.voters) > 1 and not data.is_dir()
         if not host.runs_etcd or has_forgotten:
@@ -296,7 +297,7 @@ class ClusterServers:
             shutil.rmtree(former)
         data.parent.mkdir(mode=0o700, exist_ok=True)
         self._etcd_data = data
-        starter = Program(home=data.parents[1])
+        starter = Program(home=data.parents[1], at_parents_death=signal.SIGKILL)  # see etcd_stop
         self._launch(Child("etcd", command, starter, self.site.home.logs / "etcd.log", 0))
 
     def _follow_patroni(self, view: View) -> None:
@@ -358,6 +359,10 @@ class ClusterServers:
             # Patroni leaves PostgreSQL running if it was killed, or paused by an operator.
             EmbeddedPostgres(self.site.home.database, self.site.postgres_sockets).stop()
         self._patroni_text = ""
+
+    def _stop_etcd(self) -> None:
+        if (child := self._children.pop("etcd", None)) is not None:
+            etcd_stop.stop(child, self.site, self._roster)
 
     def _stop_redis(self) -> None:
         if self._redis is not None:
