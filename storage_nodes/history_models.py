@@ -67,7 +67,7 @@ class DivergedRow(models.Model):
     table_name = models.TextField()
     key = models.JSONField()
     operation = models.TextField()
-    digests = models.JSONField(null=True, help_text="Of each column, if the operation is `base`")
+    digests = models.JSONField(null=True, help_text="Details that depend on the operation")
 
     class Meta:
         db_table = "diverged_row"

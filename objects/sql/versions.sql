@@ -339,9 +339,10 @@ BEGIN
                       ELSE replication END
     WHERE id = old.id;
     PERFORM set_config('objstore.bypass_governance', '', true);
-    INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
+    INSERT INTO change (kind, bucket_id, key, seq, body, former) VALUES (
         'amend', the_bucket, the_key, result.seq,
-        jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', wanted)
+        jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', wanted),
+        CASE WHEN wanted ? 'lock_hold' THEN jsonb_build_object('hold_changed_at', old.hold_changed_at) END
     );
     RETURN result;
 END

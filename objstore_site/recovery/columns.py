@@ -1,4 +1,4 @@
-"""Merges a row that both histories changed, given what it was when they diverged."""
+"""Merges a row that both histories changed, given what this database's changes replaced."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from psycopg.types.json import Jsonb
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal import schema
 
-# Lists and mappings in which each item is a right of its own.
+# Lists and mappings in which each item is a right of its own. `column_digest` keeps them whole.
 _ITEMIZED = ("attached_policies", "inline_policies", "client_ids")
 # Columns that make sense only together.
 _GROUPS = {"iam_policy": {"versions", "default_version", "last_version"}}
@@ -30,11 +30,8 @@ UPDATE later.{table} t SET ({columns}) = (
 
 
 def digests_of(row: str) -> str:
-    """SQL for a digest of each column of a row. Itemized columns are kept whole."""
-    return (
-        f"(SELECT jsonb_object_agg(key, CASE WHEN key IN {_ITEMIZED} THEN value"
-        f" ELSE to_jsonb(md5(value::text)) END) FROM jsonb_each(to_jsonb({row})))"
-    )
+    """SQL for a digest of each column of a row that is given as JSON."""
+    return f"(SELECT jsonb_object_agg(key, column_digest(key, value)) FROM jsonb_each({row}))"
 
 
 def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
@@ -42,7 +39,8 @@ def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
     names = {"table": table, "key": stage.key(table), "own_key": stage.key(table, "o")}
     listed = (one.name for one in schema.columns(stage.connection, table) if not one.is_key)
     keep = _KEEP.format(columns=", ".join(f'"{name}"' for name in listed), **names)
-    query = _ROWS.format(ours=digests_of("o"), theirs=digests_of("t"), touched=touched, **names)
+    digests = {"ours": digests_of("to_jsonb(o)"), "theirs": digests_of("to_jsonb(t)")}
+    query = _ROWS.format(touched=touched, **digests, **names)
     conflicts = []
     for key, row, base, ours, theirs in stage.run(query):
         kept = {name for name in ours if ours[name] != base.get(name)}

@@ -12,10 +12,8 @@ from uuid import UUID
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
 from objstore_site.recovery import access_tables, columns
-from objstore_site.recovery.staging import Staged, key_of
+from objstore_site.recovery.staging import Staged
 from storage_nodes.journal import schema
-from storage_nodes.journal.rebuild.history import History
-from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.registry import TABLES
 
 # Where both histories change one of their rows, it is merged column by column.
@@ -36,7 +34,7 @@ SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
 # Within the journal's own lineage, transaction ids tell what its files lack.
 _OWN_CHANGES = """
 INSERT INTO own_change
-SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents' FROM change c
+SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM change c
  WHERE (id >= %s OR %s AND (xid, id) > (%s::text::xid8, %s)
                        AND NOT pg_visible_in_snapshot(xid, %s::pg_snapshot))
    AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
@@ -46,11 +44,24 @@ _ROWS = """
 INSERT INTO touched SELECT '{table}', jsonb_build_array({key}), body ->> 'operation', NULL
   FROM own_change WHERE body ->> 'table' = '{table}'
 """
+# A row's base is its last state here, with this database's updates taken back. It has none if it
+# was created here, if a recovery changed it, or if an earlier release did not record enough.
 _BASE = """
-INSERT INTO diverged_row (history, table_name, key, operation, digests)
-SELECT (SELECT id FROM database_history WHERE is_current), '{table}', {key}, 'base',
-       {digests}
-  FROM {table} t
+WITH own AS (
+    SELECT id, jsonb_build_array({journaled_key}) AS key, body, former FROM own_change
+     WHERE body ->> 'table' = '{table}'
+), last AS (
+    SELECT DISTINCT ON (key) key, body -> 'row' AS row FROM own ORDER BY key, id DESC
+), replaced AS (
+    SELECT own.key, jsonb_object_agg(one.key, one.value ORDER BY id DESC) AS digests
+      FROM own, jsonb_each(former) one GROUP BY 1
+)
+INSERT INTO base
+SELECT '{table}', last.key, {digests} || coalesce(replaced.digests, '{{}}')
+  FROM last LEFT JOIN replaced USING (key) LEFT JOIN {table} t ON {key} = last.key
+ WHERE last.key NOT IN (SELECT key FROM touched WHERE tbl = '{table}')
+   AND last.key NOT IN (SELECT key FROM own
+                         WHERE former IS NULL AND body ->> 'operation' <> 'delete')
 """
 _MERGED = """
 INSERT INTO diverged_row (history, table_name, key, operation, digests)
@@ -65,17 +76,11 @@ SELECT history FROM diverged_row r WHERE operation = 'source' AND history = ANY 
        SELECT FROM later.database_history t
         WHERE t.id::text = r.key ->> 0 AND to_jsonb(t.position) >= r.digests -> 'position')
 """
-_FORK_BASE = """
-INSERT INTO base SELECT table_name, key, digests FROM diverged_row r
- WHERE operation = 'base' AND history = %s AND NOT EXISTS (
-     SELECT FROM diverged_row undone WHERE undone.operation = 'undone update'
-        AND (undone.history, undone.table_name, undone.key) = (r.history, r.table_name, r.key))
-"""
 _RECALL = """
 INSERT INTO touched
 SELECT table_name, key, replace(operation, 'undone ', ''),
        ARRAY(SELECT jsonb_array_elements_text(digests))
-  FROM diverged_row WHERE operation NOT IN ('base', 'source')
+  FROM diverged_row WHERE operation <> 'source'
    AND starts_with(operation, 'undone ') = %s AND history = ANY (%s::uuid[])
 """
 # Such a row came from the time that both histories share.
@@ -123,12 +128,13 @@ def find(stage: Staged) -> None:
         if not any(column.sequence for column in schema.columns(stage.connection, name)):
             stage.run(_DELETED_THERE.format(table=name, key=_journaled_key(stage, name)))
     stage.run(_RECALL, True, histories)
+    for name in MERGED_BY_COLUMN:
+        keys = {"key": stage.key(name), "journaled_key": _journaled_key(stage, name)}
+        digests = columns.digests_of("coalesce(to_jsonb(t), last.row)")
+        stage.run(_BASE.format(table=name, digests=digests, **keys))
     for table in TABLES:
         if table.kind is not None:
             stage.run(_ROWS.format(table=table.name, key=_journaled_key(stage, table.name)))
-    # After such a recovery, the rows were no longer those that both histories began with.
-    if fork not in elsewhere:
-        stage.run(_FORK_BASE, fork)
     stage.run_file("touched_objects.sql")
 
 
@@ -161,18 +167,7 @@ def record_undone(stage: Staged) -> None:
         )
 
 
-def remember(connection: Connection, *, has_merged: bool) -> None:
-    """After a new history has begun: keep what a merge needs if a drive returns with newer data."""
-    if not connection.execute("SELECT history_is_in_doubt()").fetchall()[0][0]:
-        return
-    connection.execute("SET LOCAL timezone = 'UTC'")
-    for table in MERGED_BY_COLUMN:
-        key, digests = key_of(connection, table), columns.digests_of("t")
-        connection.execute(_BASE.format(table=table, key=key, digests=digests))
-    if has_merged:
+def remember_merge(connection: Connection) -> None:
+    """After a new history has begun: keep what was merged, if a drive may return with more."""
+    if connection.execute("SELECT history_is_in_doubt()").fetchall()[0][0]:
         connection.execute(_MERGED)
-
-
-def remember_rebuild(connection: Connection, journal: History, report: Report) -> None:
-    """`remember` as a step of a rebuild."""
-    remember(connection, has_merged=False)

@@ -1,4 +1,4 @@
-"""Keeps every version of a KMS key that two histories have rotated separately."""
+"""Keeps every KMS key and version that two histories have created separately."""
 
 from __future__ import annotations
 
@@ -15,6 +15,16 @@ _RENUMBER = """
 UPDATE later.{table} SET encryption = jsonb_set(
     encryption, '{{key_version}}', to_jsonb((encryption ->> 'key_version')::integer + %s))
  WHERE encryption ->> 'key' = %s AND (encryption ->> 'key_version')::integer > %s
+"""
+_RENAME = """
+UPDATE later.kms_key t SET name = left(t.name, 45) || '-recovered-' || right(t.id::text, 8)
+  FROM kms_key o WHERE o.name = t.name AND o.id <> t.id RETURNING o.name, t.name
+"""
+# A wrapped data key is random, so an equal one came from the journal.
+_FOLLOW = """
+UPDATE {table} o SET encryption = jsonb_set(o.encryption, '{{key}}', to_jsonb(%s::text))
+  FROM later.{table} t
+ WHERE o.id = t.id AND o.encryption = t.encryption AND o.encryption ->> 'key' = %s
 """
 
 
@@ -35,3 +45,12 @@ def combine(stage: Staged) -> None:
                 stage.run(_RENUMBER.format(table=table), len(ours) - shared, name, shared)
         for table in ("kms_key", "later.kms_key"):
             stage.run(f"UPDATE {table} SET versions = %s WHERE id = %s", Jsonb(versions), key_id)
+
+
+def make_way(stage: Staged) -> list[str]:
+    """Rename the journal's keys whose names others have here. Call it after objects are taken."""
+    renamed = stage.run(_RENAME)
+    for old, new in renamed:
+        for table in ("version", "upload"):
+            stage.run(_FOLLOW.format(table=table), new, old)
+    return [f"There are two KMS keys {old}; one is now named {new}." for old, new in renamed]

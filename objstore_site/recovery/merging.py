@@ -159,6 +159,7 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
     needed = f"coalesce({_NEEDED.get(table, 'false')}, false)"
     is_ours = inserted if table in access_tables.IDENTITIES else touched
     stage.drop(table, f"NOT {is_ours} AND NOT {needed}")
+    renamed = kms_keys.make_way(stage) if table == "kms_key" else []
     has_base = f"EXISTS (SELECT FROM base WHERE tbl = '{table}' AND base.key = {key})"
     ignored = [*BY_NAME[table].ignore, "revision"]
     changed_there = _CHANGED_THERE.format(table=table)
@@ -177,7 +178,7 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
         rows += [row for (row,) in stage.run(half_deleted)]
     if table in divergence.MERGED_BY_COLUMN:
         rows += columns.combine(stage, table, touched)
-    conflicts = [
+    conflicts = renamed + [
         f"Both histories changed the {_describe(stage, table, row)}; this database's change stays."
         for row in rows
     ]

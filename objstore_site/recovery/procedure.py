@@ -115,7 +115,8 @@ def run(
             return result
         gives_up = plan.discards or result.gaps or new_history.uncovered(connection, accepted)
         notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
-        divergence.remember(connection, has_merged=journal is not None)
+        if journal is not None:
+            divergence.remember_merge(connection)
         connection.execute(_EXPIRE_CURSORS)
         if not plan.restores_access:
             connection.execute(_END_SESSIONS)

@@ -27,21 +27,30 @@ _ENABLE_LOCK = """
 UPDATE bucket o SET object_lock = true, versioning = t.versioning FROM later.bucket t
  WHERE o.id = t.id AND t.object_lock AND NOT o.object_lock
 """
-# A version that was deleted since has the last ACL that the journal gave it.
+# Whether the journal has every change since the database's own time.
+_REACHES_BACK = "SELECT EXISTS (SELECT FROM journal_state WHERE lineage = %s AND number >= %s)"
+# A version that was deleted since has the last ACL that the journal gave it. If the journal does
+# not reach back, only the owners keep their grants.
 _ACLS = """
-WITH latest AS (
+WITH known AS (
     SELECT id, acl FROM later.version
     UNION ALL
     (SELECT DISTINCT ON (1) (payload #>> '{body,id}')::uuid, payload #>> '{body,set,acl}' FROM event
       WHERE kind = 'amend' AND payload #> '{body,set}' ? 'acl'
         AND NOT EXISTS (SELECT FROM later.version WHERE id = (payload #>> '{body,id}')::uuid)
       ORDER BY 1, seq DESC)
+), latest AS (
+    SELECT id, acl, 'acl' AS op FROM known
+    UNION ALL
+    SELECT id, NULL, 'private' FROM version v
+     WHERE NOT %s AND acl NOT IN ('private', 'bucket-owner-read', 'bucket-owner-full-control')
+       AND NOT EXISTS (SELECT FROM known WHERE known.id = v.id)
 ), changed AS (
     UPDATE version v SET acl = latest.acl FROM latest
-     WHERE v.id = latest.id AND v.acl IS DISTINCT FROM latest.acl RETURNING v.*
+     WHERE v.id = latest.id AND v.acl IS DISTINCT FROM latest.acl RETURNING v.*, op
 )
 INSERT INTO merged
-SELECT 'version', jsonb_build_array(id), 'acl',
+SELECT 'version', jsonb_build_array(id), op,
        jsonb_build_object('bucket_id', bucket_id, 'key', key, 'is_null', is_null,
                           'columns', ARRAY['acl'])
   FROM changed
@@ -75,6 +84,7 @@ _OF_VERSIONS = {
     "insert": "is locked, and stays",
     "update": "keeps its lock",
     "acl": "keeps its ACL",
+    "private": "is back without the grants of its ACL",
 }
 
 
@@ -157,6 +167,7 @@ def _keep_tenants(stage: Staged, keeps_access: bool) -> list[str]:
     # A key's versions only grow, and the versions that were kept may need the newest.
     is_owned = "t.tenant_id IS NULL OR t.tenant_id IN (SELECT id FROM tenant)"
     stage.drop("kms_key", f"NOT ({is_owned})")
+    remarks += kms_keys.make_way(stage)
     stage.take(
         "kms_key", is_owned, keep=("rewrapped_version", *(() if keeps_access else ("enabled",)))
     )
@@ -169,7 +180,9 @@ def _keep_access(stage: Staged) -> list[str]:
         is_needed = "t.is_root AND t.tenant_id IN (SELECT id FROM tenant)"
         stage.drop(table, f"NOT ({is_needed})" if table == "account_user" else "true")
         stage.take(table)
-    stage.run(_ACLS)
+    journal = stage.journal
+    [(reaches_back,)] = stage.run(_REACHES_BACK, journal.lineage, journal.snapshot.name.number)
+    stage.run(_ACLS, reaches_back)
     stage.run(_DELETED_BUCKETS)
     stage.run(
         "UPDATE bucket o SET legacy_acls = t.legacy_acls FROM later.bucket t WHERE o.id = t.id"

@@ -57,7 +57,9 @@ class Staged:
         self.run((_SQL / name).read_text())
 
     def key(self, table: str, row: str = "t") -> str:
-        return key_of(self.connection, table, row)
+        """SQL for the primary key of a row, as a JSON array."""
+        names = schema.primary_key(self.connection, table)
+        return f"jsonb_build_array({', '.join(f'{row}.{name}' for name in names)})"
 
     def take(self, table: str, where: str = "true", *, keep: tuple[str, ...] = ()) -> None:
         """Insert and update the rows that the journal has, but for the columns in `keep`.
@@ -164,12 +166,6 @@ class Staged:
     def _record(self, table: str, operation: str, statement: str) -> None:
         record = _RECORD.format(table=table, key=self.key(table), operation=operation)
         self.run(f"WITH changed AS ({statement}) {record}")
-
-
-def key_of(connection: Connection, table: str, row: str = "t") -> str:
-    """SQL for the primary key of a row, as a JSON array."""
-    names = schema.primary_key(connection, table)
-    return f"jsonb_build_array({', '.join(f'{row}.{name}' for name in names)})"
 
 
 def name_of(row: dict[str, Any]) -> str:

@@ -57,7 +57,7 @@ class Migration(migrations.Migration):
                 (
                     "digests",
                     models.JSONField(
-                        help_text="Of each column, if the operation is `base`", null=True
+                        help_text="Details that depend on the operation", null=True
                     ),
                 ),
             ],

@@ -27,7 +27,6 @@ from objstore_site.local.complaint import Complaint
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
-from objstore_site.recovery import divergence
 from objstore_site.recovery import lost_database as recovery
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
@@ -89,7 +88,7 @@ class Command(StoreCommand):
                 accept_gaps=options["accept_gaps"],
                 without_keys=options["without_keys"],
                 nodes=options["node"],
-                finishers=[restore_queue, divergence.remember_rebuild],
+                finishers=[restore_queue],
             )
         except StoreError as why:
             raise CommandError(why.message) from None

@@ -34,6 +34,11 @@ SELECT t.*, true, true FROM later.version t
         OR NOT EXISTS (SELECT FROM own_version own WHERE own.id = t.id)
            AND NOT (t.is_null AND EXISTS (SELECT FROM own_null n WHERE (n.bucket_id, n.key) = (t.bucket_id, t.key))));
 
+-- The legal holds that this database has seen and then changed. The time only identifies them.
+CREATE TEMP TABLE replaced_hold ON COMMIT DROP AS
+SELECT (body ->> 'id')::uuid AS id, (former ->> 'hold_changed_at')::timestamptz AS changed_at
+  FROM own_change WHERE kind = 'amend' AND former ? 'hold_changed_at';
+
 -- In both. The columns that were changed here stay, and the stronger lock wins.
 INSERT INTO incoming
 SELECT result.*, place.id IS NULL, false
@@ -50,8 +55,11 @@ SELECT result.*, place.id IS NULL, false
            ELSE one.key = ANY (own.columns) OR one.key = 'is_null' AND NOT v.is_null END), '{}')
       || CASE WHEN own.columns && '{lock_until,lock_hold}' THEN later.stronger_retention(ours, theirs)
               ELSE '{}' END
-      || CASE WHEN t.lock_hold AND t.hold_changed_at > coalesce(v.hold_changed_at, '-infinity')
-              THEN jsonb_build_object('lock_hold', true, 'hold_changed_at', t.hold_changed_at)
+      || CASE WHEN t.lock_hold AND NOT v.lock_hold AND NOT EXISTS (
+                  SELECT FROM replaced_hold h WHERE h.id = t.id AND h.changed_at IS NOT DISTINCT FROM t.hold_changed_at)
+              -- Replication goes by the later change, so the hold must also be that.
+              THEN jsonb_build_object('lock_hold', true, 'hold_changed_at', greatest(
+                  t.hold_changed_at, CASE WHEN 'lock_hold' = ANY (own.columns) THEN v.hold_changed_at + '1 microsecond' END))
               ELSE '{}' END) result
  WHERE own.id IS NOT NULL OR v::text <> t::text OR moved_there.id IS NOT NULL;
 

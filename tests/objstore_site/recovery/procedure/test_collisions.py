@@ -89,6 +89,24 @@ def test_objects_keep_their_key_version_if_both_rotated_a_kms_key(source, copy, 
     assert copy.column("SELECT subject FROM job WHERE family = 'rewrap'") == ["key"]
 
 
+@pytest.mark.parametrize("goes_back", [False, True])
+def test_objects_keep_their_key_if_both_created_a_kms_key_of_one_name(source, copy, goes_back):
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    put_under_new_key_version(source, bucket, "there")
+    change(source, bucket, "there", HOLD)
+    take_snapshot()
+    for name in source.journal("snap")[:-1]:
+        source.forget(name)
+    with copy.in_copy(bucket) as own:
+        put_under_new_key_version(source, own, "here")
+
+    [remark, *_] = copy.restore().kept if goes_back else copy.recover().merged.conflicts
+
+    assert "two KMS keys key; one is now named key-recovered-" in remark
+    assert dict(copy.sql(WRAPPING_KEYS)) == {"here": "here", "there": "there"}
+
+
 def test_a_replica_that_both_received_keeps_its_data_key_and_its_place(source, copy):
     bucket = source.bucket("Enabled")
     first, second = new_id(), new_id()

@@ -5,6 +5,7 @@ from django.contrib.auth.models import Group, User
 
 from buckets import control
 from objects.engine.amending import amend
+from objstore_core.base import clock
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import accounts, credentials
@@ -164,16 +165,50 @@ def test_a_revocation_on_either_side_stands_even_if_the_other_edited_the_key(
     }
 
 
-def test_after_a_recovery_one_row_is_merged_column_by_column(source, copy):
+@pytest.mark.parametrize("recovered", [False, True])
+def test_one_row_is_merged_column_by_column(source, copy, recovered):
     User.objects.create(username="pat", password="leaked", is_superuser=True)
-    copy.fork(recovered=True)
-    User.objects.update(password="changed")
+    copy.fork(recovered=recovered)
+    User.objects.update(password="changed", first_name="there")
+    with copy.in_copy():
+        User.objects.update(is_superuser=False, first_name="taken back")
+        User.objects.update(last_login=clock.now(), first_name="")
+
+    assert copy.recover().merged.conflicts == []
+
+    assert copy.sql("SELECT password, is_superuser, first_name FROM auth_user") == [
+        ("changed", False, "there")
+    ]
+
+
+def test_a_row_that_an_earlier_release_changed_stays_whole_and_is_named(source, copy):
+    User.objects.create(username="pat", is_superuser=True)
+    copy.fork()
+    User.objects.update(first_name="there")
     with copy.in_copy():
         User.objects.update(is_superuser=False)
+        statements.changed("UPDATE change SET former = NULL")
+
+    [conflict] = copy.recover().merged.conflicts
+
+    assert "auth user pat" in conflict
+    assert copy.column("SELECT is_superuser FROM auth_user") == [False]
+
+
+def test_a_release_lifts_only_the_legal_hold_that_it_saw_whatever_the_clocks_say(source, copy):
+    bucket, keys = source.bucket("Enabled"), ("placed again", "released")
+    for key in keys:
+        source.do(bucket, "put", key, b"1")
+        change(source, bucket, key, HOLD)
+    copy.fork()
+    change(source, bucket, "placed again", HOLD)
+    with copy.in_copy(bucket) as own:
+        for key in keys:
+            change(source, own, key, {"lock_hold": False})
 
     copy.recover()
 
-    assert copy.sql("SELECT password, is_superuser FROM auth_user") == [("changed", False)]
+    assert copy.column("SELECT key FROM version WHERE lock_hold") == ["placed again"]
 
 
 def test_rows_that_drew_the_same_serial_id_do_not_inherit_each_others_rights(source, copy):

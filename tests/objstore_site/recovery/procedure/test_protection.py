@@ -144,6 +144,28 @@ def test_a_bucket_whose_last_permissions_are_unknown_comes_back_without_grants(s
     assert "without the grants of its policy" in protected.kept[0]
 
 
+@pytest.mark.parametrize("reaches_back", [False, True])
+def test_a_version_comes_back_public_only_if_the_journal_shows_that_it_was(
+    source, copy, reaches_back
+):
+    bucket = source.bucket("")
+    for key, acl in (("public", "public-read"), ("shared", "bucket-owner-read")):
+        source.do(bucket, "put", key, b"1")
+        change(source, bucket, key, {"acl": acl})
+    copy.fork()
+    for key in ("public", "shared"):
+        source.do(bucket, "delete", key)
+    take_snapshot()
+    for name in () if reaches_back else source.journal("snap")[:-1]:
+        source.forget(name)
+
+    kept = copy.restore().kept
+
+    acls = copy.column("SELECT acl FROM version ORDER BY key")
+    assert acls == ["public-read" if reaches_back else None, "bucket-owner-read"]
+    assert ("is back without the grants of its ACL" in "".join(kept)) is not reaches_back
+
+
 def test_a_deleted_tenant_comes_back_for_its_buckets_but_cannot_be_used(source, copy):
     bucket = source.bucket("")
     accounts.create_tenant("empty")
