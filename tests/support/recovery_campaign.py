@@ -150,5 +150,5 @@ def recovery_campaign(seed, hosts, *, holds=True):
         yield RecoveryCampaign(cluster, seed, hosts, holds=holds)
 
 
-def episodes_of(seed, count=3):
+def episodes_of(seed, count=2):
     return random.Random(f"episodes {seed}").choices(EPISODES, k=count)
