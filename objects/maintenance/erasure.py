@@ -26,10 +26,13 @@ _UNCHECKED = """
        AND coalesce(e.checked, s.created) < now() - make_interval(secs => %(age_s)s)
 """
 _DUE = f"SELECT s.id {_UNCHECKED} AND s.id > %(after)s ORDER BY s.id LIMIT %(limit)s"
+# Collection moves `not_before` when it puts a row off, so a dead segment counts from its burial.
 _OVERDUE = f"""
     SELECT (SELECT count(*) {_UNCHECKED})
-         + (SELECT count(DISTINCT segment_id) FROM retired_layout
-             WHERE trashed_at IS NULL AND not_before < now() - make_interval(secs => %(left_s)s))
+         + (SELECT count(DISTINCT r.segment_id) FROM retired_layout r
+              LEFT JOIN segment s ON s.id = r.segment_id AND s.state = 'dead'
+             WHERE r.trashed_at IS NULL
+               AND least(r.not_before, s.changed) < now() - make_interval(secs => %(left_s)s))
 """
 _FORGET = """
     DELETE FROM segment_erasure e
