@@ -15,6 +15,7 @@ from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.postgres.primary import Primary
 from objstore_features.backup.settings import effective
+from storage_nodes.cluster import holds
 
 # Held by whoever writes, tests or deletes base backups.
 LOCK = "base"
@@ -28,7 +29,8 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
     expired = retention.expired(catalog, effective(), primary.now(), state.chain)
     # The proof that a backup is the last good one may be on a drive that is away.
     is_proven = any(entry.state == catalogs.VERIFIED for entry in catalog.entries)
-    if expired and (is_proven or not destination.unreachable):
+    # A database that is behind its drives would expire the backups of the newer one.
+    if expired and (is_proven or not destination.unreachable) and holds.may_collect():
         for name in expired:
             check()
             destination.delete(name)

@@ -7,7 +7,9 @@ from django.db import transaction
 
 from objects.services.lifecycle import delete_at as service
 from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
 from tests.objstore_api.swift.steps import make_due, names, versions
+from tests.support.holds import held
 from tests.support.in_process.boto import read
 from tests.support.work import perform
 from workers.handlers.versions.delete_at import delete_at
@@ -85,3 +87,12 @@ def test_a_post_or_an_s3_copy_has_no_expiry(api, s3, bucket):
 def test_a_bad_time_stores_nothing(api, bucket, value):
     api.swift("PUT", f"/{bucket}/k", headers={"x-delete-at": value}, expect=400)
     assert not versions(bucket)
+
+
+def test_a_time_that_a_newer_history_may_have_removed_deletes_nothing(api, bucket):
+    api.swift("PUT", f"/{bucket}/k", b"data", SOON, expect=201)
+    make_due(bucket)
+    with held(), pytest.raises(NotYet):
+        perform(delete_at)
+    assert len(versions(bucket)) == 1
+    perform(delete_at)

@@ -16,6 +16,7 @@ from objstore_features.backup import maintenance, names, status
 from objstore_features.backup.destinations.storage import StorageDestination
 from objstore_features.backup.models import BackupState
 from tests.support.backups import Memory, at
+from tests.support.holds import held
 from workers.helpers.backups import run_round
 from workers.runtime import stopping
 
@@ -77,3 +78,16 @@ def test_a_silent_destination_does_not_hold_up_a_stopping_worker(tmp_path, monke
         released.set()
 
     assert "cut short by a stop" in caplog.records[-1].why
+
+
+def test_a_database_that_is_behind_its_drives_expires_no_backup(kept):
+    ids = [kept.backup(hour) for hour in range(2)]
+    kept.wal(0, 1)
+    primary = SimpleNamespace(now=lambda: at(24 * 10))
+
+    def remaining():
+        return [entry.id for entry in maintenance.run(primary, kept, lambda: None).entries]
+
+    with held():
+        assert remaining() == ids
+    assert remaining() == ids[1:]

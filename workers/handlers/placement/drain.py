@@ -23,6 +23,7 @@ from storage_nodes.stores.base import ShardStore
 from workers.handlers.journaling.journal import TEND
 from workers.handlers.journaling.journal_copies import Spreader
 from workers.handlers.placement.moves import move_shard
+from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
 from workers.runtime.pacing import RateLimit
@@ -60,6 +61,7 @@ def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             after_s=RETRY_S,
         )
     if not here.is_lost(drive):
+        wait_if_held()  # files that only a newer history needs have not been moved
         try:
             for number in _move_journal(drive, leaving, journal_from, here):
                 yield Step(done=done, total=done, cursor=[done, done, None, number])

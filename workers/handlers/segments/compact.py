@@ -30,6 +30,7 @@ from storage_nodes.policy import policy
 from storage_nodes.stores.base import Purpose
 from workers.helpers import targets
 from workers.helpers.adoption import layout_of
+from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -48,6 +49,7 @@ WORTH_BYTES = 1 << 20
 @handles(COMPACT)
 def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """One round, from where the last one ended; or, on request, a full pass."""
+    wait_if_held()  # a rewrite would only take room, even that of the reserve
     here = storage()
     is_full = context.detail.get("full")
     after = UUID(cursor or (not is_full and control.last_cursor(COMPACT)) or str(UUID(int=0)))

@@ -20,10 +20,10 @@ from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import RECLAIM
 from objstore_core.jobs.step import NotYet, Step
-from storage_nodes.cluster import holds
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
 from workers.handlers.segments import collect, compact, encode
+from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -64,10 +64,7 @@ def reclaim(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     done, began, after = cursor or (0, _now(), start)
     yield Step(done=done, total=len(phases), cursor=[done, began, after])
     for phase in phases[done:]:
-        if hold := holds.current():
-            raise NotYet(f"{hold.problem} {hold.fix}", after_s=collect.AGAIN_AFTER_S)
-        if not holds.may_collect():
-            raise NotYet("comparing the database with the drives", after_s=WAIT_S)
+        wait_if_held()
         for reached in phase(_Phase(began, UUID(after), here, context)):
             yield Step(done=done, total=len(phases), cursor=[done, began, str(reached)])
         done, began, after = done + 1, _now(), start

@@ -21,6 +21,7 @@ from objstore_core.base.errors import StaleRevision
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import LIFECYCLE
 from objstore_core.jobs.step import NotYet, Step
+from workers.helpers.holding import wait_if_held
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -44,6 +45,7 @@ class _Cursor:
 @handles(LIFECYCLE)
 def lifecycle(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """One pass. A step examines one page of versions."""
+    wait_if_held()
     if "version_age" in indexes.missing():
         raise NotYet("waiting for the indexes job", after_s=60)
     now = statements.one("SELECT clock_timestamp()")

@@ -19,6 +19,7 @@ from objstore_core.base.failpoints import declare
 from objstore_core.jobs import queries
 from objstore_core.jobs.catalogue import SWEEP_UPLOADS
 from objstore_core.jobs.step import Step
+from workers.helpers.holding import wait_if_held
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -30,6 +31,7 @@ FOUND = declare("sweep.found", point="C16", doc="a stale upload is found, not ye
 @handles(SWEEP_UPLOADS)
 def sweep_uploads(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Abort until none is left."""
+    wait_if_held()
     ttl_s = config().jobs.upload_ttl_s
     certain_s = queries.interval_s(SWEEP_UPLOADS) or 0
     aborted, after = cursor or [0, str(UUID(int=0))]

@@ -17,6 +17,7 @@ from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, Node, SegmentCheck, Zone
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack
+from tests.support.holds import held
 from tests.support.sparse import coded_packs
 from tests.support.work import perform
 from workers.handlers.integrity import repair, scrub
@@ -170,3 +171,15 @@ def test_a_pass_is_repeated_for_a_crowded_pack_that_was_still_open(drives):
         statements.changed(open_on, placed, pack.id)
         perform(rebalance.rebalance, full=True)
         assert retries.exists() == is_repeated
+
+
+def test_a_drive_is_not_drained_while_a_newer_history_may_need_its_files(drives):
+    leaving = Drive.objects.filter(pk=1)
+    draining.start(leaving.all(), actor="test")
+
+    with held("unverified"), pytest.raises(NotYet, match="could not see"):
+        perform(drain.drain, 1)
+    assert not draining.is_drained(leaving.get())
+
+    perform(drain.drain, 1)
+    assert draining.is_drained(leaving.get())

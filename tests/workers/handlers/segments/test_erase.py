@@ -8,8 +8,10 @@ from objects.maintenance import erasure
 from objects.models import SegmentErasure
 from objstore_core.base.config import override
 from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
 from storage_nodes.maintenance import layouts
 from tests.support.drives import SealedPack, forget, located
+from tests.support.holds import held
 from tests.support.sparse import state
 from tests.support.work import perform, rounds_of
 from workers.handlers.segments import collect, compact, encode, erase
@@ -101,3 +103,45 @@ def test_it_can_be_turned_off(drives):
     with override(jobs={"erase_within_s": 0}):
         perform(erase.erase)
         assert (state(pack.id), erasure.count_overdue()) == ("stored", 0)
+
+
+def test_the_last_record_of_a_pack_that_its_gateway_never_sealed_is_erased(drives):
+    pack = SealedPack(drives, [5000, 40], policy="rep-3")
+    statements.changed(
+        "UPDATE segment SET state = 'open', size = 0, owner = 'killed', lease_until = now()"
+    )
+    last, secret = pack.payloads.popitem()
+    forget(last)
+    layouts.seal(pack.id, 1)
+    let_pass(23)
+
+    perform(erase.erase)
+    rounds_of(collect.collect, 2)
+
+    assert not is_on_drives(drives, secret)
+    assert all(is_on_drives(drives, payload) for payload in pack.payloads.values())
+
+
+def test_files_that_collection_keeps_putting_off_are_overdue(drives):
+    pack, _ = pack_with_a_small_object(drives)
+    for version in pack.payloads:
+        forget(version)
+    drives.hide(layouts.segment(pack.id).drives[0])
+    rounds_of(collect.collect, 2)
+    assert erasure.count_overdue() == 0
+
+    statements.changed("UPDATE segment SET changed = changed - interval '8 days'")
+
+    assert erasure.count_overdue() == 1
+
+
+@pytest.mark.parametrize("job", [erase.erase, compact.compact])
+def test_nothing_is_rewritten_while_the_old_files_could_not_be_collected(drives, job):
+    pack, small = pack_with_a_small_object(drives)
+    forget(small)
+    let_pass(23)
+
+    with held(), pytest.raises(NotYet, match="objstore reconcile"):
+        perform(job)
+
+    assert state(pack.id) == "stored"

@@ -20,7 +20,9 @@ from objstore_core.base import clock
 from objstore_core.base.errors import StaleRevision
 from objstore_core.base.names import random_hex
 from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
 from tests.support.commands import run_json
+from tests.support.holds import held
 from tests.support.house import House
 from workers.handlers.versions.lifecycle import lifecycle
 
@@ -231,3 +233,14 @@ def test_a_page_reads_only_its_own_versions(bucket, monkeypatch):
         due, _ = next(selection.pages(bucket.id, action))
         assert len(due) == 100
         assert statements.one(read, "version") - before < 400
+
+
+def test_a_database_that_is_behind_its_drives_applies_no_rule(bucket):
+    bucket.ask("PUT", "kept", 1)
+    bucket.age(3)
+
+    with held(), pytest.raises(NotYet, match="objstore reconcile"):
+        bucket.apply(rules(expiration_days=1))
+
+    assert bucket.versions.count() == 1
+    assert bucket.apply(rules(expiration_days=1)) == []

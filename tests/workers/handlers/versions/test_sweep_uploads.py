@@ -13,8 +13,10 @@ from objstore_core.base import clock
 from objstore_core.base.names import new_id
 from objstore_core.jobs.catalogue import SWEEP_UPLOADS
 from objstore_core.jobs.models import JobFamily
+from objstore_core.jobs.step import NotYet
 from tests.support.clock import FakeClock
 from tests.support.drives import ask
+from tests.support.holds import held
 from tests.support.work import perform
 from workers.handlers.versions import sweep_uploads
 
@@ -184,3 +186,12 @@ def test_a_worker_whose_clock_is_ahead_aborts_nothing_alive():
         two_rounds()
 
     assert open_uploads() == ["alive"]
+
+
+def test_an_upload_that_a_newer_history_may_have_continued_stays():
+    begin("old", "2 days")
+
+    with held("unverified"), pytest.raises(NotYet, match="could not see"):
+        two_rounds()
+
+    assert open_uploads() == ["old"]

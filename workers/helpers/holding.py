@@ -1,0 +1,21 @@
+"""Puts a job off while the drives have, or may have, data that the database lacks."""
+
+from __future__ import annotations
+
+from objstore_core.jobs.step import NotYet
+from storage_nodes.cluster import holds
+
+HELD_S = 60.0
+COMPARING_S = 1.0
+
+
+def wait_if_held() -> None:
+    """Raises `NotYet` unless files may be collected.
+
+    An old database also has old rules, and a merge cannot tell their deletes from those of clients.
+    """
+    if holds.may_collect():
+        return
+    if hold := holds.current():
+        raise NotYet(f"{hold.problem} {hold.fix}", after_s=HELD_S)
+    raise NotYet("comparing the database with the drives", after_s=COMPARING_S)
