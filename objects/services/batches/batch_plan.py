@@ -108,35 +108,8 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
         version = copies.require_source(target, source, who, named, copies_tags=True)
     except InvalidRequest:
         raise NoSuchVersion("The version is a delete marker.", key=item.key) from None
-    assert source.bucket is not None
-    headers, large = version.headers, await LargeObject.of(store, who, source)
-    # A move or restore keeps a manifest, whose containers are those of its own tenant.
-    is_copied = item.operation == "copy" or source.bucket.tenant_id != target.bucket.tenant_id
-    # A default retention would protect the manifest, and not its segments.
-    # So would another bucket's quota, policy or encryption.
-    is_bound = source.bucket.id != target.bucket.id and placement.has_demands(target.bucket)
-    if is_copied or is_bound or target.bucket.configuration.get(DefaultRetention) is not None:
-        headers = swift_headers.without(headers, swift_headers.MANIFESTS)
-    elif large is not None:
-        await large.verify(store)
-        large = None
-    if is_copied or item.operation == "restore":
-        headers = swift_headers.without(headers, frozenset({swift_headers.DELETE_AT}))
-    draft = Draft(
-        headers=headers,
-        metadata=version.metadata,
-        tags=version.tags,
-        storage_class=version.storage_class,
-        encryption=_kept_encryption(source, target),
-        conditions=item.dest_conditions,
-    )
-    if item.operation == "restore":
-        draft.acl = _restored_acl(source)
-        if target.bucket.storage_class(version.storage_class).is_remote:
-            draft.storage_class = "STANDARD"  # or the new current version would be unreadable
-        draft.conditions = Conditions(if_version=item.if_version)
-    elif item.if_version not in (None, version.id):
-        raise PreconditionFailed("The object was overwritten meanwhile.")
+    headers, large = await _content(store, who, item, source, target)
+    draft = _draft(item, source, target, headers)
     emails = await grantee_emails.look_up(store, draft.acl)
     copies.require_target(target, who, key, named, draft, None, emails)
     if item.operation == "restore":
@@ -172,6 +145,51 @@ def validate(item: Item) -> None:
         raise InvalidArgument(f"A {item.operation} has no destination.")
     if item.operation == "move" and item.version_id is not None:
         raise InvalidArgument("Only the current version can be moved; omit version_id.")
+
+
+async def _content(
+    store: Store, who: Requester, item: Item, source: Found, target: Found
+) -> tuple[dict[str, str], LargeObject | None]:
+    """The new version's headers, and the large object whose bytes it gets instead of a manifest."""
+    assert source.bucket is not None
+    assert source.version is not None
+    assert target.bucket is not None
+    headers, large = source.version.headers, await LargeObject.of(store, who, source)
+    # A move or restore keeps a manifest, whose containers are those of its own tenant.
+    is_copied = item.operation == "copy" or source.bucket.tenant_id != target.bucket.tenant_id
+    # A default retention would protect the manifest, and not its segments.
+    # So would another bucket's quota, policy or encryption.
+    is_bound = source.bucket.id != target.bucket.id and placement.has_demands(target.bucket)
+    if is_copied or is_bound or target.bucket.configuration.get(DefaultRetention) is not None:
+        headers = swift_headers.without(headers, swift_headers.MANIFESTS)
+    elif large is not None:
+        await large.verify(store)
+        large = None
+    if is_copied or item.operation == "restore":
+        headers = swift_headers.without(headers, frozenset({swift_headers.DELETE_AT}))
+    return headers, large
+
+
+def _draft(item: Item, source: Found, target: Found, headers: dict[str, str]) -> Draft:
+    version = source.version
+    assert version is not None
+    assert target.bucket is not None
+    draft = Draft(
+        headers=headers,
+        metadata=version.metadata,
+        tags=version.tags,
+        storage_class=version.storage_class,
+        encryption=_kept_encryption(source, target),
+        conditions=item.dest_conditions,
+    )
+    if item.operation == "restore":
+        draft.acl = _restored_acl(source)
+        if target.bucket.storage_class(version.storage_class).is_remote:
+            draft.storage_class = "STANDARD"  # or the new current version would be unreadable
+        draft.conditions = Conditions(if_version=item.if_version)
+    elif item.if_version not in (None, version.id):
+        raise PreconditionFailed("The object was overwritten meanwhile.")
+    return draft
 
 
 async def _plan_delete(store: Store, who: Requester, item: Item) -> Plan:
