@@ -15,7 +15,7 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
-from buckets.configuration.replication import ReplicationConfiguration
+from buckets.configuration.replication import REPLICA, ReplicationConfiguration
 from objstore_core.django_helpers import statements
 from objstore_features.replication.formats.inventory import Entry, Report
 from objstore_features.replication.models import Link, Transfer
@@ -40,6 +40,9 @@ _DELETE_AGAIN = """
        AND NOT EXISTS (SELECT FROM replication_transfer
                         WHERE link_id = %(link)s AND version_id = e.identity AND action = 'delete')
     RETURNING key, version_id
+"""
+_SENDS_MODIFICATIONS = """
+    SELECT FROM version v WHERE id = %s AND %s NOT IN (SELECT links_without_modifications(v))
 """
 
 
@@ -75,10 +78,26 @@ class CatchUp(Comparison):
         there = {one.identity: one for one in theirs}
         for entry in ours:
             other = there.pop(entry.identity, None)
-            if other and other.amendments != entry.amendments and self._is_expected(entry):
+            if other is None or other.amendments == entry.amendments:
+                continue
+            if self._is_expected(entry) or self._returns_protection(entry, other):
                 # The destination keeps whichever change is later.
                 self._needed.setdefault(entry, Transfer.Action.AMEND)
         self._extra += there.values()
+
+    def _returns_protection(self, entry: Entry, other: Entry) -> bool:
+        """Whether to send the lock and ACL of a replica to where it may have been written.
+
+        A restore to an earlier time keeps both, but takes tags back on purpose.
+        """
+        if entry.status != REPLICA or not (entry.id in self._selected or self._matches(entry)):
+            return False
+        is_locked_more = (
+            entry.legal_hold > other.legal_hold or entry.retained_until_s > other.retained_until_s
+        )
+        if entry.tags != other.tags and not is_locked_more:
+            return False
+        return bool(statements.rows(_SENDS_MODIFICATIONS, entry.id, self._link.id))
 
     def _absent(self, problem: str, entry: Entry) -> None:
         if entry.id not in self._queued:

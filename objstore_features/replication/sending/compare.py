@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from datetime import datetime
 from itertools import islice
 from uuid import UUID
 
@@ -46,6 +47,7 @@ class Comparison:
     A version is expected there if the rules selected it for the link, or with `everything` if they
     match it now. Nothing is ever deleted: what only the destination has is reported as `extra`.
     A version that the rules did not select is not queued if the `requester` may not replicate it.
+    With `since`, no version that was written before that second is expected.
     """
 
     def __init__(
@@ -57,8 +59,9 @@ class Comparison:
         mode: str,
         everything: bool,
         requester: Principal | None = None,
+        since: datetime | None = None,
     ) -> None:
-        self._requester = requester
+        self._requester, self._since = requester, since
         self._link, self._rules, self._target = link, rules, target
         self._report, self._mode, self._everything = report, mode, everything
         self._needed: dict[Entry, str] = {}
@@ -67,6 +70,7 @@ class Comparison:
         self._selected: set[str] = set()
         self._queued: set[str] = set()
         self._expired: set[str] = set()
+        self._too_old: set[str] = set()
 
     def steps(self, after: str) -> Iterator[str]:
         """Compare the keys after one; yields the last key of each step."""
@@ -93,6 +97,9 @@ class Comparison:
         self._queued = {str(one) for one in queued.values_list("version_id", flat=True)}
         markers = [entry.id for entry in entries if entry.is_marker]
         self._expired = {row[0] for row in statements.rows(_EXPIRED, markers)}
+        if self._since is not None:
+            older = Version.objects.filter(id__in=ids, last_modified__lt=self._since)
+            self._too_old = {str(one) for one in older.values_list("id", flat=True)}
 
     def _versions(self, ours: list[Entry], theirs: list[Entry]) -> None:
         there = {one.identity: one for one in theirs}
@@ -143,6 +150,8 @@ class Comparison:
             self._absent("different" if other else "missing", entry)
 
     def _is_expected(self, entry: Entry) -> bool:
+        if entry.id in self._too_old:
+            return False
         if entry.id in self._selected and (self._everything or entry.status != REPLICA):
             return True
         return self._everything and entry.id not in self._expired and self._matches(entry)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from datetime import datetime
 from typing import Any
 from uuid import UUID
 
@@ -62,13 +63,18 @@ def verify(
     everything: bool = False,
     actor: str,
     user_id: UUID | None = None,
+    since: datetime | None = None,
 ) -> Job:
     """Queue a comparison of both sides. `everything` includes replicas and older objects.
 
     Of those, a repair sends only what the user `user_id` may replicate, if one is given.
+    `since` leaves out the versions that were written before that second.
     """
+    mode = "repair" if repair else "compare"
+    # A worker of an earlier release does not know this mode, and so repairs nothing.
+    mode += f"@{int(since.timestamp())}" if since else ""
     with transaction.atomic():
-        subject = f"{link.id}:{'repair' if repair else 'compare'}{':all' if everything else ''}"
+        subject = f"{link.id}:{mode}{':all' if everything else ''}"
         subject += f":{user_id}" if user_id else ""
         enqueue(REPLICATION_VERIFY, subject)
         audit.record(

@@ -5,6 +5,7 @@ from uuid import uuid4
 
 import msgspec
 import pytest
+from django.db.models import F
 
 from objstore_core.base import clock
 from objstore_core.django_helpers import statements
@@ -12,6 +13,7 @@ from objstore_core.jobs.models import Job
 from objstore_core.jobs.step import NotYet
 from objstore_features.replication.formats.manifest import HISTORY_HEADER
 from objstore_features.replication.models import Link, Tombstone, Transfer
+from objstore_features.replication.transfers import links
 from tests.support.front import error, serving, to_site
 from tests.support.in_process.replicating import DELETES, link, own_remote, run, versions
 from workers.handlers.replicas.replication_catch_up import replication_catch_up
@@ -29,14 +31,14 @@ _TABLES = {
 class Pair:
     """A link through a remote, whose destination can be saved and taken back."""
 
-    def __init__(self, api, s3, front, *denials):
+    def __init__(self, api, s3, front, *denials, rule=DELETES):
         self.source, self.target = api.new_bucket("Enabled"), api.new_bucket("Enabled")
         for name in (self.source, self.target):
             lock = {"ObjectLockEnabled": "Enabled"}
             s3.put_object_lock_configuration(Bucket=name, ObjectLockConfiguration=lock)
         remote = own_remote(api.new_user(ALLOW, *denials), front)
-        link(api, self.source, (f"arn:objstore:s3:{remote}::{self.target}", DELETES))
-        self._s3 = s3
+        link(api, self.source, (f"arn:objstore:s3:{remote}::{self.target}", rule))
+        self.link, self._s3 = Link.objects.get(), s3
         self._id = statements.one("SELECT id FROM bucket WHERE name = %s", self.target)
         begin_history()
         self.sync()
@@ -45,8 +47,15 @@ class Pair:
         made = self._s3.put_object(Bucket=self.source, Key=key, Body=key.encode())
         return {"Bucket": self.source, "Key": key, "VersionId": made["VersionId"]}
 
+    def put_there(self, key):
+        """Needs a link back. Returns the address of the replica."""
+        self._s3.put_object(Bucket=self.target, Key=key, Body=key.encode())
+        run(self.target)
+        replica = versions(self.source).get(key=key)
+        return {"Bucket": self.source, "Key": key, "VersionId": replica.id.hex}
+
     def probe(self):
-        list(replication_catch_up(str(Link.objects.get().id), None, None))
+        list(replication_catch_up(str(self.link.id), None, None))
 
     def sync(self):
         run(self.source)
@@ -201,3 +210,41 @@ def test_the_schedule_asks_each_destination_now_and_then(api, s3, front):
     Link.objects.update(probed=clock.now() - timedelta(minutes=6))
     run(pair.source)
     assert jobs.exists()
+
+
+@pytest.mark.parametrize("is_sent", [True, False])
+def test_a_lock_that_was_set_on_a_replica_is_sent_again_and_its_tags_are_not(
+    api, s3, front, is_sent
+):
+    pair = Pair(api, s3, front, rule=DELETES | {"replica_modifications": is_sent})
+    link(api, pair.target, (pair.source, {}))
+    held, tagged = map(pair.put_there, ("held", "tagged"))
+    pair.save()
+    s3.put_object_legal_hold(**held, LegalHold={"Status": "ON"})
+    s3.put_object_tagging(**tagged, Tagging={"TagSet": [{"Key": "undone", "Value": "1"}]})
+    pair.go_back()
+
+    pair.sync()
+
+    found = versions(pair.target).values_list("lock_hold", "tags")
+    assert list(found) == [(is_sent, {}), (False, {})]
+
+
+def test_a_repair_since_a_time_returns_lost_versions_and_no_older_deleted_ones(api, s3, front):
+    pair = Pair(api, s3, front)
+    link(api, pair.target, (pair.source, {}))
+    pair.put_there("deleted")
+    deleted = versions(pair.target).get()
+    s3.delete_object(Bucket=pair.target, Key=deleted.key, VersionId=deleted.id.hex)
+    versions(pair.source).update(last_modified=F("last_modified") - timedelta(hours=2))
+    pair.save()
+    pair.put_there("lost")
+    pair.go_back()
+    pair.sync()
+    assert state(pair.target) == []
+
+    since = clock.now() - timedelta(hours=1)
+    links.verify(pair.link, repair=True, everything=True, since=since, actor="test")
+    run(pair.source)
+
+    assert [row[0] for row in state(pair.target)] == ["lost"]

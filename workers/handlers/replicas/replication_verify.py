@@ -1,9 +1,10 @@
-"""Compares both sides of a link. The subject is `LINK:MODE[:all[:USER]]`; see `links.verify`."""
+"""Compares a link's sides. The subject is `LINK:MODE[@SINCE][:all[:USER]]`; see `links.verify`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import asdict
+from datetime import UTC, datetime
 from typing import Any
 
 from objstore_core.base import clock
@@ -25,6 +26,8 @@ from workers.runtime.registry import handles
 @handles(REPLICATION_VERIFY)
 def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     link_id, mode, *everything = subject.split(":")
+    mode, _, second = mode.partition("@")
+    since = datetime.fromtimestamp(int(second), UTC) if second else None
     link = Link.objects.filter(id=link_id).first()
     rules = backlog.rules_of(link.bucket_id) if link else None
     if link is None or rules is None:
@@ -40,7 +43,9 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
     requester = Principal(Delegation(user_id=everything[1])) if everything[1:] else None
     try:
         with admission.admitted(link.remote_id, subject), sender.connect(link, principal) as target:
-            comparison = Comparison(link, rules, target, report, mode, bool(everything), requester)
+            comparison = Comparison(
+                link, rules, target, report, mode, bool(everything), requester, since
+            )
             for key in comparison.steps(after):
                 yield Step(done=report.compared, cursor=[key, asdict(report)])
     except (AccessDenied, Refused, Unavailable) as error:

@@ -1,7 +1,11 @@
 """`manage.py replication status|failures|verify`."""
 
+from argparse import ArgumentTypeError
+from datetime import UTC, datetime
+
 from django.core.management.base import CommandError
 
+from objstore_core.base import clock
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_features.replication.models import Link
@@ -24,6 +28,12 @@ class Command(NounCommand):
         verify.add_argument(
             "--all", action="store_true", help="Include replicas, and objects older than the rules."
         )
+        verify.add_argument(
+            "--since",
+            metavar="TIME",
+            type=_past_time,
+            help="Expect only versions written from then on; ISO 8601, in UTC without an offset.",
+        )
 
     def status(self, options: Options) -> Answer:
         return [links.describe(link) for link in _links(options)]
@@ -45,7 +55,13 @@ class Command(NounCommand):
         reports = []
         for link in _links(options):
             wait_with_progress(
-                links.verify(link, repair=options["repair"], everything=options["all"], actor=ACTOR)
+                links.verify(
+                    link,
+                    repair=options["repair"],
+                    everything=options["all"],
+                    since=options["since"],
+                    actor=ACTOR,
+                )
             )
             link.refresh_from_db()
             reports.append(
@@ -65,4 +81,15 @@ def _links(options: Options) -> list[Link]:
     found = list(links.all_links().filter(bucket__name=name) if name else links.all_links())
     if name and not found:
         raise CommandError(f"There is no bucket {name} with replication rules.")
+    return found
+
+
+def _past_time(text: str) -> datetime:
+    try:
+        found = datetime.fromisoformat(text)
+        found = found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
+        found = None
+    if found is None or not 0 <= found.timestamp() <= clock.timestamp():
+        raise ArgumentTypeError(f"expected a past time such as 2026-03-01T14:30:00Z, not {text!r}")
     return found
