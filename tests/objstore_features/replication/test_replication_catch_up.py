@@ -5,6 +5,7 @@ from uuid import uuid4
 
 import msgspec
 import pytest
+from django.core.management import CommandError, call_command
 from django.db.models import F
 
 from objstore_core.base import clock
@@ -248,3 +249,9 @@ def test_a_repair_since_a_time_returns_lost_versions_and_no_older_deleted_ones(a
     run(pair.source)
 
     assert [row[0] for row in state(pair.target)] == ["lost"]
+
+
+@pytest.mark.parametrize("since", ["yesterday", "2999-01-01", "1969-12-31"])
+def test_a_time_that_would_compare_nothing_or_everything_is_refused(since):
+    with pytest.raises(CommandError, match="expected a past time"):
+        call_command("replication", "verify", "--since", since)
