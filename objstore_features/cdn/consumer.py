@@ -36,6 +36,8 @@ _DOCUMENT_REASONS = {
     "tagging": "bucket tags changed",
     "website": "website changed",
 }
+# These also decide who may read the bucket's Swift segment containers.
+_INHERITED = ("policy", "public_access", "tagging")
 
 
 def lock() -> None:
@@ -92,7 +94,10 @@ def _queue(changes: list[Change]) -> None:
 def _buckets_affected_by(change: RowChange) -> dict[UUID, str]:
     row = change.row
     if change.table == "bucket_document" and row["kind"] in _DOCUMENT_REASONS:
-        return {UUID(row["bucket_id"]): _DOCUMENT_REASONS[row["kind"]]}
+        ids = [UUID(row["bucket_id"])]
+        if row["kind"] in _INHERITED:
+            ids += [one for (one,) in statements.rows("SELECT id FROM segment_buckets(%s)", ids[0])]
+        return dict.fromkeys(ids, _DOCUMENT_REASONS[row["kind"]])
     if change.table == "tenant" and row.get("suspended"):
         return dict.fromkeys(_attached_buckets(row["id"]), "tenant suspended")
     if change.table == "kms_key" and (change.operation == "delete" or not row["enabled"]):

@@ -11,6 +11,7 @@ from objstore_core.jobs.models import Job
 from objstore_features.cdn import purges
 from objstore_features.cdn.credentials import sign
 from objstore_features.cdn.models import Attachment, Cdn, Purge
+from tests.objstore_api.swift.steps import deny, put_segments
 from tests.objstore_features.cdn.support import DOMAIN, SECRET, publish, queue_purges, run_purges
 from tests.support.commands import run, run_json
 from tests.support.front import serving
@@ -252,3 +253,16 @@ def test_other_buckets_cause_no_purges(attached, api, s3):
     s3.put_object(Bucket=elsewhere, Key="k", Body=b"")
     queue_purges()
     assert not Purge.objects.exists()
+
+
+def test_a_deny_purges_the_segment_container_that_inherits_it(operator, api, bucket, definition):
+    segments = put_segments(api, f"{bucket}_segments")
+    operator.post("cdns", definition | {"name": "edge"}, expect=201)
+    api.put(f"buckets/{segments}/cdn", {"cdn": "edge"}, expect=200)
+    queue_purges()
+    Purge.objects.all().delete()
+
+    deny(api, bucket, "s3:GetObject")
+    queue_purges()
+
+    assert [purge.reason for purge in Purge.objects.all()] == ["policy changed"]
