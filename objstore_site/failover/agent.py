@@ -28,6 +28,7 @@ from objstore_site.failover import (
     overview,
     rotation,
     shared_config,
+    succession,
 )
 from objstore_site.failover.coordinator import Coordinator, Situation
 from objstore_site.failover.database import (
@@ -117,6 +118,9 @@ class Agent:
             current_at=self.site.recorded_time("current"),
             wal_timeline=self.positions.position[0],
             wal_lsn=self.positions.position[1],
+            has_replayed_its_wal=(
+                not state.is_primary and state.received_lsn >= self.positions.position[1] > 0
+            ),
             health=self._prober.health(self.roster, self.peers.fresh(), activity),
             is_cloning=self._recloner.is_cloning,
             password=rotation.progress(self.site.membership.cluster_password, self.site.rotation),
@@ -232,12 +236,16 @@ class Agent:
             if self._dead_leader and self._keys and etcd.LEADER in self._keys:
                 leader = self._keys[etcd.LEADER]
                 await guards.release_dead_leader(self._etcd, leader, self.roster, self._reports())
+            await succession.restore_voters(
+                self._etcd, self._keys or {}, self.roster, self._reports()
+            )
             await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
                 await self._finish_password_change()
                 await self._coordinate()
                 await self._update_defaults()
+                await succession.vouch(self._etcd, self._keys or {}, self.site)
 
     def _observation(self, primary: Report | None) -> Observation:
         is_silent = not self._state.received_lsn
@@ -304,6 +312,8 @@ class Agent:
                 etcd.ROSTER,
                 etcd.CLONING,
                 etcd.DEFAULTS,
+                etcd.HISTORY,
+                etcd.STRICT,
             )
             if etcd.ROSTER in keys:
                 stored = msgspec.json.decode(keys[etcd.ROSTER].value, type=Roster)

@@ -69,7 +69,8 @@ class Source:
         into.mkdir()
         privileges.own(into, privileges.server_account())
         binaries = await asyncio.to_thread(programs.postgresql, major)
-        options = ["--wal-method=stream", "--checkpoint=fast", "--no-password"]
+        # With a slot, its stream of WAL could confirm commits as if it were a standby.
+        options = ["--wal-method=stream", "--no-slot", "--checkpoint=fast", "--no-password"]
         options += [f"--dbname={self.conninfo('objstore clone')}", f"--pgdata={into}"]
         await self._run(binaries / "pg_basebackup", options, into)
         await self._run(binaries / "pg_verifybackup", ["--quiet", str(into)], into)

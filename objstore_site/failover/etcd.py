@@ -16,10 +16,13 @@ PREFIX = "/service/objstore/"
 LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"
 # Which standbys have every commit.
 SYNC = f"{PREFIX}sync"
+HISTORY = f"{PREFIX}history"
 # Outside Patroni's own prefix, whose changes wake it.
 ROSTER = "/objstore/roster"
 # The member whose turn it is to be cloned again, and the defaults last given to Patroni.
 CLONING, DEFAULTS = "/objstore/cloning", "/objstore/defaults"
+# The last primary that was known never to acknowledge a commit without a standby.
+STRICT = "/objstore/strict"
 _TIMEOUT = aiohttp.ClientTimeout(total=1.5)
 
 

@@ -177,7 +177,8 @@ def _postgresql(site: Site, roster: Roster, pem: str) -> dict[str, Any]:
             f"{network} all {USER} all scram-sha-256",
             f"{network} replication {USER} all scram-sha-256",
         ],
-        "basebackup": {"checkpoint": "fast"},
+        # With a slot, a clone's stream of WAL could confirm commits as if it were a standby.
+        "basebackup": ["no-slot", {"checkpoint": "fast"}],
         # Patroni would delete the only copy here before it has another. The agent clones instead.
         "remove_data_directory_on_rewind_failure": False,
         "remove_data_directory_on_diverged_timelines": False,

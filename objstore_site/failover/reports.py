@@ -66,6 +66,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # Both are 0 if it has none, or runs a release that does not say.
     wal_timeline: int = 0
     wal_lsn: int = 0
+    # Whether it runs as a standby, and has reached that position.
+    has_replayed_its_wal: bool = False
     # None from a release that makes no probes.
     health: Health | None = None
     # Whether it is this host's turn to be cloned again.

@@ -24,6 +24,7 @@ from objstore_site.failover import (
     etcd_versions,
     members,
     rotation,
+    strictness,
 )
 from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
@@ -245,6 +246,9 @@ class ClusterServers:
         elif view.wants_stop_for_clone:
             self._make_way_for_clone()
         self._follow_etcd(view)
+        # Not while Patroni may be rewinding or cloning the data directory.
+        if "patroni" not in self._children or (self.site.home.database / "postmaster.pid").exists():
+            strictness.enforce(self.site, is_on=not roster.anchor)
         self._follow_patroni(view)
         return self._follow_redis(roster)
 

@@ -1,0 +1,48 @@
+"""Makes commits wait for a standby even while Patroni names none.
+
+In spite of `synchronous_mode_strict`, Patroni drops `synchronous_standby_names` when it promotes a
+member in quorum mode without voters, as after a crash of the primary while no standby streams. Its
+`postgresql.conf` includes `postgresql.base.conf`, so a setting there applies in just that case.
+"""
+
+from __future__ import annotations
+
+import signal
+from contextlib import suppress
+from pathlib import Path
+
+import psutil
+
+from objstore_core.base.io.files import replace_durably
+from objstore_site.failover.site import Site
+from objstore_site.local.postgres import EmbeddedPostgres
+
+_SETTING = b"synchronous_standby_names = 'ANY 1 (*)'  # set by objstore\n"
+
+
+def is_enforced(site: Site) -> bool:
+    return _SETTING in _settings(site)
+
+
+def enforce(site: Site, *, is_on: bool) -> None:
+    """Add or remove the setting. A running server reads it at once."""
+    text = _settings(site)
+    if not text or (_SETTING in text) == is_on:
+        return
+    text = text.replace(_SETTING, b"").rstrip(b"\n") + b"\n" + (_SETTING if is_on else b"")
+    replace_durably(_file(site), text.decode(errors="replace"), like=_file(site).stat())
+    with suppress(psutil.Error):
+        if server := EmbeddedPostgres(site.home.database, site.postgres_sockets).postmaster():
+            server.send_signal(signal.SIGHUP)
+
+
+def _settings(site: Site) -> bytes:
+    """Empty until Patroni has made the file."""
+    try:
+        return _file(site).read_bytes()
+    except FileNotFoundError:
+        return b""
+
+
+def _file(site: Site) -> Path:
+    return site.home.database / "postgresql.base.conf"

@@ -1,0 +1,70 @@
+"""Lets the database fail over although no standby was streaming when the primary was lost.
+
+Patroni then lists no voters in its `sync` key, and promotes nobody. But every acknowledged commit
+is on at least one of the other members (see `strictness.py`), which is just what that key says
+when it lists them all. With such a key, Patroni hears every one and promotes the most advanced.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Mapping
+from typing import Any
+
+from objstore_site.failover import strictness
+from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry, Etcd
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Roster
+from objstore_site.failover.selection import MEMBERS
+from objstore_site.failover.site import Site
+
+log = logging.getLogger("objstore_site.ha.guards")
+
+
+async def vouch(etcd: Etcd, keys: Mapping[str, Entry], site: Site) -> None:
+    """On the primary: say that its commits always wait, once a standby has all earlier ones.
+
+    A primary of an earlier release makes no such promise.
+    """
+    sync, record = _parsed(keys, SYNC), keys.get(STRICT, Entry(b"", 0))
+    has_voter = sync.get("leader") == site.name and sync.get("sync_standby")
+    if has_voter and record.value.decode() != site.name and strictness.is_enforced(site):
+        await etcd.swap(STRICT, record.revision, site.name.encode())
+
+
+async def restore_voters(
+    etcd: Etcd, keys: Mapping[str, Entry], roster: Roster, reports: Mapping[str, Report]
+) -> None:
+    sync, settings = _parsed(keys, SYNC), _parsed(keys, PATRONI_CONFIG)
+    lost = sync.get("leader")
+    if LEADER in keys or not lost or sync.get("sync_standby") or settings.get("pause"):
+        return
+    is_strict = settings.get("synchronous_mode") == "quorum" and not roster.anchor
+    if not (is_strict and keys.get(STRICT, Entry(b"", 0)).value.decode() == lost):
+        return
+    names = sorted(host.name for host in roster.members if host.name != lost)
+    found = [reports[name] for name in names if name in reports]
+    if len(found) == len(names) >= MEMBERS - 1 and _are_comparable(found, _timeline(keys)):
+        state = {"leader": lost, "quorum": len(names) - 1, "sync_standby": ",".join(names)}
+        if await etcd.swap(SYNC, keys[SYNC].revision, json.dumps(state).encode()):
+            log.warning("No standby was streaming from %s; the most advanced takes over", lost)
+
+
+def _are_comparable(standbys: list[Report], timeline: int) -> bool:
+    """Patroni compares only the LSNs that the running servers give."""
+    if not all(one.has_replayed_its_wal for one in standbys):
+        return False
+    furthest = max(one.wal_lsn for one in standbys)
+    # A successor from an earlier timeline would also reuse the number of the lost primary's.
+    return all(one.wal_timeline >= timeline for one in standbys if one.wal_lsn == furthest)
+
+
+def _timeline(keys: Mapping[str, Entry]) -> int:
+    """That of the last primary. Each line of the history begins with a timeline that has ended."""
+    history = _parsed(keys, HISTORY)
+    return int(history[-1][0]) + 1 if history else 1
+
+
+def _parsed(keys: Mapping[str, Entry], key: str) -> Any:
+    return json.loads(keys.get(key, Entry(b"", 0)).value or b"{}")

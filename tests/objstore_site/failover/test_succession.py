@@ -1,0 +1,72 @@
+"""Patroni gets its voters back only if the most advanced of them has every acknowledged commit."""
+
+import json
+
+import pytest
+
+from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Host, Profile, Role, Roster
+from objstore_site.failover.succession import restore_voters
+
+KEYS = {
+    SYNC: '{"leader": "a", "quorum": 0, "sync_standby": null}',
+    PATRONI_CONFIG: '{"synchronous_mode": "quorum"}',
+    HISTORY: '[[1, 50, "no recovery target specified"]]',
+    STRICT: "a",
+}
+# The timeline, the LSN, and whether the server has replayed that far.
+STANDBYS = {"b": (2, 90, True), "c": (2, 70, True)}
+
+
+async def restored(keys=None, standbys=None, members="abc", anchor=""):
+    hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in members)
+    roster, swaps = Roster(is_ha=True, anchor=anchor, hosts=hosts), []
+
+    class Etcd:
+        async def swap(self, key, revision, value):
+            swaps.append((key, revision, json.loads(value)))
+
+    reports = {
+        name: Report(
+            profile=Profile(name=name, address=name),
+            roster=roster,
+            wal_timeline=found[0],
+            wal_lsn=found[1],
+            has_replayed_its_wal=found[2],
+        )
+        for name, found in (STANDBYS | (standbys or {})).items()
+        if found
+    }
+    entries = {key: Entry(text.encode(), 7) for key, text in (KEYS | (keys or {})).items()}
+    await restore_voters(Etcd(), entries, roster, reports)
+    return swaps
+
+
+@pytest.mark.parametrize("other", [(2, 70, True), (2, 90, True), (1, 40, True)])
+async def test_every_other_member_must_be_heard_in_the_election(other):
+    state = {"leader": "a", "quorum": 1, "sync_standby": "b,c"}
+    assert await restored(standbys={"c": other}) == [(SYNC, 7, state)]
+
+
+@pytest.mark.parametrize(
+    "doubt",
+    [
+        {"keys": {LEADER: "a"}},
+        {"keys": {SYNC: '{"leader": "a", "quorum": 0, "sync_standby": "c"}'}},
+        {"keys": {SYNC: "{}"}},
+        {"keys": {STRICT: "b"}},
+        {"keys": {PATRONI_CONFIG: '{"synchronous_mode": false}'}},
+        {"keys": {PATRONI_CONFIG: '{"synchronous_mode": "quorum", "pause": true}'}},
+        {"keys": {HISTORY: "[[1, 50], [2, 95]]"}},
+        {"standbys": {"c": None}},
+        {"standbys": {"c": (2, 99, False)}},
+        {"standbys": {"c": (1, 99, True)}},
+        {"members": "ab"},
+        {"members": "abcd"},
+        {"anchor": "a"},
+    ],
+    ids=str,
+)
+async def test_nothing_is_changed_in_doubt(doubt):
+    assert await restored(**doubt) == []
