@@ -107,17 +107,23 @@ class Fence:
         except (OSError, IndexError):
             return False
         is_standby = (data / "standby.signal").exists()
-        return status == "ready" and not is_standby and self._postmaster() is not None
-
-    def _postmaster(self) -> psutil.Process | None:
-        return EmbeddedPostgres(self._site.home.database, self._site.postgres_sockets).postmaster()
+        return status == "ready" and not is_standby and _postmaster(self._site) is not None
 
     def _stop(self) -> None:
-        log.error("Patroni is not in control of the primary; stopping both")
-        with suppress(psutil.Error):
-            if postmaster := self._postmaster():
-                postmaster.send_signal(signal.SIGQUIT)
-        with suppress(OSError, ValueError, psutil.Error):
-            process = psutil.Process(int((self._site.home.run / "patroni.pid").read_text()))
-            if "patroni" in process.cmdline():
-                process.kill()
+        stop_primary(self._site)
+
+
+def _postmaster(site: Site) -> psutil.Process | None:
+    return EmbeddedPostgres(site.home.database, site.postgres_sockets).postmaster()
+
+
+def stop_primary(site: Site) -> None:
+    """End PostgreSQL at once, and Patroni, which the runner then starts again."""
+    log.error("Patroni is not in control of the primary; stopping both")
+    with suppress(psutil.Error):
+        if postmaster := _postmaster(site):
+            postmaster.send_signal(signal.SIGQUIT)
+    with suppress(OSError, ValueError, psutil.Error):
+        process = psutil.Process(int((site.home.run / "patroni.pid").read_text()))
+        if "patroni" in process.cmdline():
+            process.kill()

@@ -21,9 +21,9 @@ log = logging.getLogger("objstore_site.ha.guards")
 
 
 def __getattr__(name: str) -> Any:
-    """`Fence` and `Recloner` have modules of their own, which import this one."""
-    if module := {"Fence": "fencing", "Recloner": "recloning"}.get(name):
-        return getattr(importlib.import_module(f"objstore_site.failover.{module}"), name)
+    """`Fence` and `Recloner` have a module of their own, which imports this one."""
+    if name in ("Fence", "Recloner"):
+        return getattr(importlib.import_module("objstore_site.failover.released_guards"), name)
     raise AttributeError(name)
 
 
