@@ -243,9 +243,9 @@ class Agent:
         async with self._changing:
             if self.is_coordinator:
                 await self._finish_password_change()
+                await succession.vouch(self._etcd, self._keys or {}, self.site, self.roster)
                 await self._coordinate()
                 await self._update_defaults()
-                await succession.vouch(self._etcd, self._keys or {}, self.site)
 
     def _observation(self, primary: Report | None) -> Observation:
         is_silent = not self._state.received_lsn

@@ -108,7 +108,8 @@ class Coordinator:
         if roster.anchor:
             if not _is_synchronous(now):
                 await self._configure(synchronous_settings(is_on=True))
-            elif _has_voter(now):
+            # Until the primary has written this, Patroni would promote any standby.
+            elif json.loads(now.sync_state or b"{}").get("leader") == primary:
                 return replace(roster, anchor="")
         elif retiree := selection.retiree(roster, now.streaming, primary):
             await self.leave_etcd(retiree)
@@ -146,9 +147,3 @@ def _has_lost_its_data(host: Host, report: Report | None) -> bool:
 
 def _is_synchronous(now: Situation) -> bool:
     return bool(json.loads(now.patroni_config or b"{}").get("synchronous_mode"))
-
-
-def _has_voter(now: Situation) -> bool:
-    """Whether Patroni has named a standby that has the commits which waited for nobody."""
-    state = json.loads(now.sync_state or b"{}")
-    return state.get("leader") == now.own.profile.name and bool(state.get("sync_standby"))

@@ -22,14 +22,17 @@ from objstore_site.failover.site import Site
 log = logging.getLogger("objstore_site.ha.guards")
 
 
-async def vouch(etcd: Etcd, keys: Mapping[str, Entry], site: Site) -> None:
+async def vouch(etcd: Etcd, keys: Mapping[str, Entry], site: Site, roster: Roster) -> None:
     """On the primary: say that its commits always wait, once a standby has all earlier ones.
 
-    A primary of an earlier release makes no such promise.
+    An anchor takes the promise back, and a primary of an earlier release never makes it.
     """
     sync, record = _parsed(keys, SYNC), keys.get(STRICT, Entry(b"", 0))
     has_voter = sync.get("leader") == site.name and sync.get("sync_standby")
-    if has_voter and record.value.decode() != site.name and strictness.is_enforced(site):
+    if roster.anchor:
+        if record.revision:
+            await etcd.swap(STRICT, record.revision, None)
+    elif has_voter and record.value.decode() != site.name and strictness.is_enforced(site):
         await etcd.swap(STRICT, record.revision, site.name.encode())
 
 

@@ -27,7 +27,7 @@ class World:
         self.running = {"a": profile("a")}
         self.roster = founded_by(self.running["a"], is_ha=True)
         self.primary, self.config, self._ids = "a", {}, count(1)
-        self.is_patroni_stalled, self.has_voters = False, True
+        self.is_patroni_stalled = False
         self.etcd = [Member("0", "a", peer_url("a.example"), False)]
 
     async def members(self):
@@ -67,15 +67,13 @@ class World:
             for name, one in self.running.items()
         }
         is_applied = self.config.get("synchronous_mode") and not self.is_patroni_stalled
-        voters = ",".join(one.name for one in standbys if self.has_voters)
-        sync_state = {"leader": self.primary, "sync_standby": voters} if is_applied else {}
         wanted = await Coordinator(self, self.configure).step(
             Situation(
                 roster=self.roster,
                 own=reports[self.primary],
                 reports=reports,
                 patroni_config=json.dumps(self.config).encode(),
-                sync_state=json.dumps(sync_state).encode(),
+                sync_state=json.dumps({"leader": self.primary if is_applied else None}).encode(),
                 knows_who_is_up=True,
             )
         )
@@ -118,14 +116,6 @@ async def test_no_standby_may_lead_before_the_primary_has_applied_synchronous_mo
     world.start(profile("b"), profile("c"))
     await world.settle()
     assert (world.config["synchronous_mode"], world.roster.anchor) == ("quorum", "a")
-
-
-async def test_no_standby_may_lead_before_one_has_the_commits_that_waited_for_nobody():
-    world = World()
-    world.has_voters = False
-    world.start(profile("b"), profile("c"))
-    await world.settle()
-    assert world.roster.anchor == "a"
 
 
 async def test_a_member_that_is_down_keeps_its_seat(three):

@@ -1,13 +1,14 @@
 """Patroni gets its voters back only if the most advanced of them has every acknowledged commit."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
-from objstore_site.failover.succession import restore_voters
+from objstore_site.failover.succession import restore_voters, vouch
 
 KEYS = {
     SYNC: '{"leader": "a", "quorum": 0, "sync_standby": null}',
@@ -70,3 +71,23 @@ async def test_every_other_member_must_be_heard_in_the_election(other):
 )
 async def test_nothing_is_changed_in_doubt(doubt):
     assert await restored(**doubt) == []
+
+
+@pytest.mark.parametrize(
+    ("anchor", "voters", "record", "written"),
+    [("", "b", "c", [b"a"]), ("", None, "c", []), ("", "b", "a", []), ("a", "b", "a", [None])],
+)
+async def test_a_primary_vouches_once_it_has_a_voter_and_never_as_the_anchor(
+    monkeypatch, anchor, voters, record, written
+):
+    monkeypatch.setattr("objstore_site.failover.strictness.is_enforced", lambda site: True)
+    sync, values = json.dumps({"leader": "a", "sync_standby": voters}), []
+
+    class Etcd:
+        async def swap(self, key, revision, value):
+            values.append(value)
+
+    keys = {SYNC: Entry(sync.encode(), 7), STRICT: Entry(record.encode(), 7)}
+    roster = Roster(is_ha=True, anchor=anchor, hosts=())
+    await vouch(Etcd(), keys, SimpleNamespace(name="a"), roster)
+    assert values == written
