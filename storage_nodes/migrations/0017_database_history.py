@@ -56,9 +56,7 @@ class Migration(migrations.Migration):
                 ("operation", models.TextField()),
                 (
                     "digests",
-                    models.JSONField(
-                        help_text="Details that depend on the operation", null=True
-                    ),
+                    models.JSONField(help_text="Details that depend on the operation", null=True),
                 ),
             ],
             options={
