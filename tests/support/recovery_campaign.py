@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 import psycopg
 
+from objstore_site.recovery.cluster import DAMAGE_FOUND
 from tests.support.hosts import SETTINGS, cluster_of_hosts
 from tests.support.local_store import wait_for
 from tests.support.recovery_model import Model
@@ -69,7 +70,9 @@ class RecoveryCampaign:
         wait_for(lambda: survivor.view, "the agent", tail=survivor.log_tail)
         plan = survivor.command("cluster", "recover", *options).stderr
         assert all(host.name in plan for host in others), plan
-        self._command(survivor, "cluster", "recover", "--yes", *options)
+        # One host of three has too few shards, and says so. All is read when the others are back.
+        statuses = (0, DAMAGE_FOUND) if len(others) > 1 else (0,)
+        self._command(survivor, "cluster", "recover", "--yes", *options, statuses=statuses)
         survivor.wait_until_ready()
         self.model.put(survivor)
         if not self.holds:
@@ -139,9 +142,9 @@ class RecoveryCampaign:
             cursor = connection.execute(statement)
             return cursor.fetchall() if cursor.description else []
 
-    def _command(self, host, *words):
+    def _command(self, host, *words, statuses=(0,)):
         done = host.command(*words, within_s=WITHIN_S)
-        assert done.returncode == 0, f"{' '.join(words)}: {done.stdout}{done.stderr}"
+        assert done.returncode in statuses, f"{' '.join(words)}: {done.stdout}{done.stderr}"
 
 
 @contextmanager
