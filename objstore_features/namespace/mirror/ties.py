@@ -10,7 +10,9 @@ from buckets.configuration.access_logging import BucketLogging
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
 from objects.values import swift_headers
 from objects.values.segment_containers import partners_of
+from objstore_core.base.errors import InvalidBucketState
 from objstore_core.django_helpers import statements
+from objstore_features.cdn.models import Attachment
 from objstore_features.inventory.models import InventoryReport
 from objstore_features.replication.models import Link
 
@@ -27,6 +29,24 @@ def of(bucket: Bucket, destination: str) -> list[str]:
     there = NamespaceEntry.objects.filter(name__in=[other for other, _ in ties], cell=destination)
     arrived = set(there.values_list("name", flat=True))
     return [text for other, text in ties if other not in arrived]
+
+
+def of_standby(bucket: Bucket, cell: str) -> list[str]:
+    """Why a standby in that cell would not behave like the bucket, in words."""
+    return [
+        f"it shares Swift large objects with {partner.name}, which has no copy in {cell}"
+        for partner in _partners(bucket)
+        if cell not in (partner.cell, partner.standby)
+    ]
+
+
+def require_copyable(bucket: Bucket, cell: str) -> None:
+    """Refuse a move or a standby for a reason that an operator cannot override."""
+    if Attachment.objects.filter(bucket_id=bucket.id).exists():
+        raise InvalidBucketState(
+            f"A CDN belongs to one cell, so {cell} could not purge it. Detach {bucket.name} from"
+            " its CDN first."
+        )
 
 
 def _ties(bucket: Bucket) -> Iterator[tuple[str, str]]:
@@ -60,11 +80,15 @@ def _between(bucket: Bucket, source: str, verb: str, target: str) -> Iterator[tu
         yield target if source == bucket.name else source, f"{source} {verb} {target}"
 
 
-def _swift_ties(bucket: Bucket) -> Iterator[tuple[str, str]]:
+def _partners(bucket: Bucket) -> list[NamespaceEntry]:
     container = bucket.container_name or bucket.name
     names = partners_of(container)
     named = Q(container_name__in=names) | Q(name__in=names, container_name=None)
-    partners = list(NamespaceEntry.objects.filter(named, tenant_id=bucket.tenant_id))
+    return list(NamespaceEntry.objects.filter(named, tenant_id=bucket.tenant_id))
+
+
+def _swift_ties(bucket: Bucket) -> Iterator[tuple[str, str]]:
+    partners = _partners(bucket)
     for partner in partners:
         yield partner.name, f"it shares Swift large objects with {partner.name}"
     if not partners and statements.one(_HAS_MANIFEST, bucket.id, list(swift_headers.MANIFESTS)):
