@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from psycopg.types.json import Jsonb
 
+from objstore_site.recovery import denials
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal import schema
 
 # Lists and mappings in which each item is a right of its own. `column_digest` keeps them whole.
 _ITEMIZED = ("attached_policies", "inline_policies", "client_ids")
 # Columns that make sense only together.
-_GROUPS = {"iam_policy": {"versions", "default_version", "last_version"}}
+_GROUPS = {
+    "iam_policy": {"versions", "default_version", "last_version"},
+    "console_account": {"oidc_issuer", "oidc_subject"},
+}
 _INCIDENTAL = {"revision", "changed", "last_login", "last_step", "rotated", "rewrapped_version"}
 
 _ROWS = """
-SELECT {key}, to_jsonb(t), base.digests, {ours}, {theirs}
+SELECT {key}, to_jsonb(t), to_jsonb(o), base.digests, {ours}, {theirs}
   FROM later.{table} t JOIN {table} o ON {own_key} = {key}
   JOIN base ON base.tbl = '{table}' AND base.key = {key} WHERE {touched}
 """
@@ -42,7 +47,7 @@ def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
     digests = {"ours": digests_of("to_jsonb(o)"), "theirs": digests_of("to_jsonb(t)")}
     query = _ROWS.format(touched=touched, **digests, **names)
     conflicts = []
-    for key, row, base, ours, theirs in stage.run(query):
+    for key, row, own, base, ours, theirs in stage.run(query):
         kept = {name for name in ours if ours[name] != base.get(name)}
         if kept & _GROUPS.get(table, set()):
             kept |= _GROUPS[table]
@@ -53,6 +58,8 @@ def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
                 items[name], is_lost = _combine_items(*sides)
             else:
                 is_lost = theirs[name] not in sides[:2]
+                if is_lost and (table, name) == ("account_user", "policy"):
+                    items[name] = denials.added(own[name], row[name]) or own[name]
             has_conflict |= is_lost
         stage.run(keep, Jsonb(items), list(kept - items.keys()), Jsonb(key))
         if has_conflict:
@@ -61,7 +68,7 @@ def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
 
 
 def _combine_items(base: Any, ours: Any, theirs: Any) -> tuple[Any, bool]:
-    """A removal on either side stands. Also returns whether an edit of the journal is lost."""
+    """A removal on either side stands. Also returns whether an edit is lost, but for denials."""
     removed = {name for name in base if name not in ours or name not in theirs}
     names = [name for name in dict.fromkeys([*ours, *theirs]) if name not in removed]
     if isinstance(ours, list):
@@ -69,4 +76,10 @@ def _combine_items(base: Any, ours: Any, theirs: Any) -> tuple[Any, bool]:
     edited = {name: value for name, value in ours.items() if value != base.get(name)}
     merged = {name: (theirs | edited)[name] for name in names}
     is_lost = any(theirs[name] not in (base.get(name), merged.get(name)) for name in theirs)
+    is_lost |= not edited.keys().isdisjoint(removed)
+    for name, loser in (ours | theirs).items():
+        if loser not in (base.get(name), merged.get(name)):
+            texts = merged.get(name, "{}"), loser, base.get(name, "{}")
+            if policy := denials.added(*map(json.loads, texts)):
+                merged[name] = json.dumps(policy)
     return merged, is_lost

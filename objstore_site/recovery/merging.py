@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import access_tables, columns, divergence, kms_keys, locations
-from objstore_site.recovery.protection import revoke_grants, statements_of
+from objstore_site.recovery import access_tables, columns, denials, divergence, kms_keys, locations
+from objstore_site.recovery.protection import revoke_grants
 from objstore_site.recovery.staging import Staged, name_of
 from storage_nodes.journal import schema
 from storage_nodes.journal.registry import BY_NAME, TABLES
@@ -77,8 +77,8 @@ SELECT target_id, bucket, key, record, dead, since, last_error, 0 FROM later.eve
 """
 _THEIR_POLICIES = "SELECT bucket_id::text, body FROM later.bucket_document WHERE kind = 'policy'"
 _OWN_POLICY = """
-SELECT body, name FROM bucket_document JOIN bucket b ON b.id = bucket_id
- WHERE bucket_id = %s AND kind = 'policy'
+SELECT body, name FROM bucket b LEFT JOIN bucket_document ON b.id = bucket_id AND kind = 'policy'
+ WHERE b.id = %s
 """
 _SET_POLICY = "UPDATE bucket_document SET body = %s WHERE bucket_id = %s AND kind = 'policy'"
 _BUCKET_NAME = "SELECT name FROM bucket WHERE id = %s"
@@ -180,6 +180,7 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
         rows += columns.combine(stage, table, touched)
     conflicts = renamed + [
         f"Both histories changed the {_describe(stage, table, row)}; this database's change stays."
+        + (" The other's removals and denials count too." if "inline_policies" in row else "")
         for row in rows
     ]
     wanted = f"NOT {touched} OR CASE WHEN {deleted} THEN {needed} ELSE {has_base} END"
@@ -201,24 +202,14 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
 
 
 def _keep_denials(stage: Staged, bucket_id: str, theirs: str) -> list[str]:
-    """Add the journal's Deny statements to a bucket policy that both sides have written."""
+    """Add the journal's Deny statements to a bucket policy that was written or deleted here."""
     for own, name in stage.run(_OWN_POLICY, bucket_id):
-        policy = json.loads(own)
-        present = [_without_sid(one) for one in statements_of(policy)]
-        denials = [
-            _without_sid(one)
-            for one in statements_of(json.loads(theirs))
-            if one.get("Effect") == "Deny" and _without_sid(one) not in present
-        ]
-        if denials:
-            body = json.dumps(policy | {"Statement": [*statements_of(policy), *denials]})
-            stage.run(_SET_POLICY, body, bucket_id)
+        if policy := denials.added(json.loads(own or "{}"), json.loads(theirs)):
+            if own is None:
+                stage.take("bucket_document", f"t.kind = 'policy' AND t.bucket_id = '{bucket_id}'")
+            stage.run(_SET_POLICY, json.dumps(policy), bucket_id)
             return [f"The policy of the bucket {name} also has the other history's denials now."]
     return []
-
-
-def _without_sid(statement: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in statement.items() if name != "Sid"}
 
 
 def _describe(stage: Staged, table: str, row: dict[str, Any]) -> str:

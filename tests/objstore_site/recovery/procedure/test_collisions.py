@@ -4,8 +4,10 @@ import json
 from datetime import UTC, datetime
 
 import pytest
+from django.contrib.auth.models import User
 
 from buckets import control
+from buckets.models import Bucket
 from objects.services.multipart_uploads import multipart
 from objects.services.tiers import control as tiers
 from objects.services.tiers import moves
@@ -17,7 +19,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.kms.models import KmsKey
 from objstore_core.tenants import accounts
 from objstore_core.tenants.iam.models import ManagedPolicy
-from objstore_core.tenants.models import AccountUser
+from objstore_core.tenants.models import AccountUser, ConsoleAccount
 from objstore_features.replication.access.destination_access import Writer
 from objstore_features.replication.access.permissions import INTERNAL
 from objstore_features.replication.formats.manifest import Manifest
@@ -27,6 +29,7 @@ from tests.objstore_site.recovery.procedure.test_protection import ALLOW, DENY, 
 from tests.support.namespace import acting
 from tests.support.rebuilding import take_snapshot
 
+OLD_DENY = DENY | {"Action": "s3:PutObject"}
 WRAPPING_KEYS = """
 SELECT key, versions -> (encryption ->> 'key_version')::integer - 1 ->> 1
   FROM version JOIN kms_key ON name = encryption ->> 'key'
@@ -169,6 +172,81 @@ def test_a_detached_policy_stays_detached_if_the_other_side_attached_another(cop
     ]
 
 
+@pytest.mark.parametrize(
+    ("there", "here", "merged"),
+    [
+        (None, [ALLOW, OLD_DENY, DENY], [DENY]),
+        ([ALLOW, OLD_DENY, DENY], None, [DENY]),
+        ([ALLOW, OLD_DENY, DENY], [ALLOW], [ALLOW, DENY]),
+        (None, [ALLOW], None),
+    ],
+)
+def test_a_new_denial_in_an_inline_policy_survives_a_collision(copy, there, here, merged):
+    def write(listed):
+        AccountUser.objects.update(inline_policies={"p": policy(*listed)} if listed else {})
+
+    accounts.create_tenant("acme")
+    write([ALLOW, OLD_DENY])
+    copy.fork()
+    write(there)
+    with copy.in_copy():
+        write(here)
+
+    [conflict] = copy.recover().merged.conflicts
+
+    assert "Both histories changed the account user" in conflict
+    [inline] = copy.column("SELECT inline_policies FROM account_user")
+    assert inline == ({"p": policy(*merged)} if merged else {})
+
+
+def test_a_denial_in_a_users_policy_survives_another_edit_of_it(copy):
+    accounts.create_tenant("acme")
+    copy.fork()
+    AccountUser.objects.update(policy={"Statement": [ALLOW, ALLOW, DENY]})
+    with copy.in_copy():
+        AccountUser.objects.update(policy={"Statement": ALLOW})
+
+    assert len(copy.recover().merged.conflicts) == 1
+    assert copy.column("SELECT policy FROM account_user") == [{"Statement": [ALLOW, DENY]}]
+
+
+def test_a_log_in_is_not_linked_to_one_sides_subject_at_the_others_issuer(copy):
+    accounts.create_tenant("acme")
+    ConsoleAccount.objects.create(
+        login=User.objects.create(username="ann"),
+        user=AccountUser.objects.get(),
+        role="tenant_user",
+        oidc_issuer="old",
+        oidc_subject="1",
+    )
+    copy.fork()
+    ConsoleAccount.objects.update(oidc_issuer="new")
+    with copy.in_copy():
+        ConsoleAccount.objects.update(oidc_subject="2")
+
+    assert len(copy.recover().merged.conflicts) == 1
+    assert copy.sql("SELECT oidc_issuer, oidc_subject FROM console_account") == [("old", "2")]
+
+
+def test_quotas_encryption_and_swift_settings_of_both_sides_count(source, copy):
+    bucket_id = control.get(source.bucket("").bucket).id
+    control.put_document(bucket_id, "container_acl", "{}")
+    copy.fork()
+    Bucket.objects.update(quota_bytes=5)
+    control.put_document(bucket_id, "encryption", "there")
+    control.delete_document(bucket_id, "container_acl")
+    with copy.in_copy():
+        Bucket.objects.update(quota_objects=7)
+        control.put_document(bucket_id, "container_metadata", "here")
+
+    assert copy.recover().merged.conflicts == []
+
+    assert copy.sql("SELECT quota_bytes, quota_objects FROM bucket") == [(5, 7)]
+    documents = dict(copy.sql("SELECT kind, body FROM bucket_document"))
+    assert (documents["encryption"], documents["container_metadata"]) == ("there", "here")
+    assert "container_acl" not in documents
+
+
 def test_a_managed_policy_that_both_changed_keeps_its_default_version_and_is_named(copy):
     accounts.create_tenant("acme")
     tenant = accounts.find_tenant("acme")
@@ -207,6 +285,8 @@ def test_a_lost_change_of_a_bucket_policy_is_named(source, copy, recovered, ther
     conflict = copy.recover().merged.conflicts[0]
 
     assert f"the policy of the bucket {name}" in conflict
+    own = [ALLOW, ALLOW] if here == "allow" else []
+    assert policies(copy) == [[*own, DENY] if there == "deny" else own]
 
 
 @pytest.mark.parametrize("deleted_here", [False, True])
