@@ -39,6 +39,7 @@ WITHOUT_DATABASE = {
     "members",
     "patronictl",
     "proxy-config",
+    "upgrade-postgresql",
 }
 
 

@@ -1,5 +1,9 @@
 """A stopped store's database moves to a later major release, and the former one is kept."""
 
+import os
+import subprocess
+import sys
+
 import psycopg
 import pytest
 
@@ -8,6 +12,7 @@ from objstore_core.base.errors import InvalidRequest
 from objstore_site.hosts.postgres_upgrade import upgrade
 from objstore_site.local import programs
 from objstore_site.local.home import Home
+from objstore_site.local.plan import REPOSITORY
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
 from tests.support.postgres_servers import crash
 
@@ -42,3 +47,20 @@ def test_a_linked_database_that_crashed_is_upgraded_with_its_rows(root):
         server.stop()
     assert (former / "PG_VERSION").read_text() == f"{OLD}\n"
     assert {one.name for one in root.iterdir()} == {"home", "ssd", former.name}
+
+
+def test_the_command_needs_no_running_store(root):
+    (data := Home(root).database).mkdir()
+    (data / "PG_VERSION").write_text(f"{NEW}\n")
+    command = ["-m", "objstore_site.manage", "cluster", "upgrade-postgresql", f"--major={NEW}"]
+
+    done = subprocess.run(
+        [sys.executable, *command],
+        env={"PATH": os.environ["PATH"], "OBJSTORE_HOME": str(root)},
+        cwd=REPOSITORY,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert f"The database has version {NEW}. Give a later one." in done.stderr
