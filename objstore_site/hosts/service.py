@@ -96,7 +96,8 @@ def _findings(problems: Iterable[Problem]) -> Iterator[Finding]:
 
 
 def _unsaid(found: Members, said: str) -> list[str]:
-    return [one.fix if one.text in said else f"{one.text} {one.fix}" for one in found.problems()]
+    lines = (one.fix if one.text in said else f"{one.text} {one.fix}" for one in found.problems())
+    return list(dict.fromkeys(lines))
 
 
 def _row(host: HostState) -> dict[str, object]:

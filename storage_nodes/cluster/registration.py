@@ -159,7 +159,7 @@ def refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
         if any((path / JOURNAL).glob("*")) or any((path / SHARDS).glob("??/??/*")):
             raise ConfigurationError(
                 f"{path} contains data unknown to this database. If the database was lost,"
-                " restore it with manage.py rebuild. To discard the data, empty the"
+                " restore it with `objstore rebuild`. To discard the data, empty the"
                 " directory."
             )
 

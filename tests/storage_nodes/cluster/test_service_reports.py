@@ -179,6 +179,12 @@ def test_without_a_primary_members_and_the_doctor_need_no_database(show, django_
     assert metrics.members.values == {("up",): 1, ("down",): 2}
 
 
+def test_a_remedy_for_several_members_is_given_once(show):
+    show(standbys=())
+
+    assert run("cluster", "members").count("If this lasts") == 1
+
+
 def test_a_lagging_standby_is_reported(show):
     show(standbys=(standby(2), standby(3, lag_s=95.0)))
 
