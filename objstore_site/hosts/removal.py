@@ -13,7 +13,7 @@ from objstore_core.tenants import audit
 from objstore_site.failover import selection
 from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
-from objstore_site.failover.roster import Host, Roster
+from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site
 from objstore_site.local.waiting import NotInTime, wait_until
 from storage_nodes.cluster import draining, drives, holds, redundancy
@@ -33,8 +33,9 @@ def remove_host(
     agents = Agents(site) if site else None
     roster, reports = agents.survey() if agents else (None, {})
     host = _find(roster, name) if roster else None
-    nodes = list(Node.objects.filter(name__in=(host and host.profile.nodes) or [name]))
-    if host is None and not nodes:
+    profile = host.profile if host else _find_removed(roster, name)
+    nodes = list(Node.objects.filter(name__in=(profile and profile.nodes) or [name]))
+    if profile is None and not nodes:
         raise InvalidRequest(f"There is no host {name}. `objstore cluster members` lists them.")
     if roster and host:
         _require_dispensable(roster, reports, host)
@@ -93,6 +94,12 @@ def _find(roster: Roster, text: str) -> Host | None:
     if len(matches) > 1:
         raise InvalidRequest(f"Several hosts have the address {text}. Give the host's name.")
     return matches[0] if matches else None
+
+
+def _find_removed(roster: Roster | None, text: str) -> Profile | None:
+    """The host that an earlier run of the command removed."""
+    removed = reversed(roster.removed) if roster else ()
+    return next((one for one in removed if text in (one.name, one.address)), None)
 
 
 def _any_is_up(nodes: Collection[Node]) -> bool:

@@ -6,6 +6,7 @@ from unittest import mock
 
 import pytest
 
+from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.roster import Profile, founded_by
 from objstore_site.hosts import removal
 from storage_nodes.models import Node, Zone
@@ -26,3 +27,15 @@ def test_a_host_whose_agent_is_silent_is_drained_if_its_node_answers(is_listenin
         mocks["Agents"].return_value.survey.return_value = (roster, {})
         removal.remove_host(mock.Mock(), "b", force=True, wait=print, actor="test")
     assert (mocks["_drain"].called, mocks["give_up"].called) == (is_listening, not is_listening)
+
+
+@pytest.mark.django_db
+def test_a_removal_can_be_repeated_with_the_hosts_address():
+    host = Profile(name="b", address="127.0.0.1", nodes=("b",))
+    roster = founded_by(Profile(name="a", address="127.0.0.2"), is_ha=True).with_profile(host)
+    with mock.patch.object(removal, "Agents") as agents:
+        agents.return_value.survey.return_value = (roster.without(roster.find("b")), {})
+        options = {"force": False, "wait": print, "actor": "test"}
+        assert removal.remove_host(mock.Mock(), "127.0.0.1", **options) == []
+        with pytest.raises(InvalidRequest, match="There is no host"):
+            removal.remove_host(mock.Mock(), "127.0.0.9", **options)
