@@ -1,7 +1,8 @@
 """`keys/rotation.json`: how far this host has got in a change of the cluster's password.
 
 The members' authority derives from the password. Every host passes each stage before any enters
-the next, so that any two hosts can always talk to each other.
+the next, so that any two hosts can always talk to each other. Only `USE`, which changes no
+certificate, may be entered while a host is down.
 """
 
 from __future__ import annotations

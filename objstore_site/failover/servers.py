@@ -173,6 +173,11 @@ class ClusterServers:
             if view.primary or not view.roster.is_ha:
                 psycopg.connect(url).close()
                 return ""
+        if view.primary and self.site.rotation and not self._failure():
+            return (
+                "the database, whose password is being rotated. If that was interrupted, run"
+                " `objstore cluster rotate-password` again."
+            )
         down = [host for host in view.roster.members if host.name not in view.up]
         names = ", ".join(f"{host.name} ({host.address})" for host in down)
         busy = [f"{name}: {one.activity}" for name, one in view.health.items() if one.activity]

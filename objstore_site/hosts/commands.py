@@ -9,12 +9,14 @@ import time
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 
 from django.core.management import call_command
 from django.core.management.base import CommandError
 from django.db import OperationalError
 
 from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidRequest, StoreError
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
@@ -34,7 +36,9 @@ _GATEWAYS_NOTICE_S = 3.0
 def declare(command: NounCommand) -> None:
     """Add the verbs to `objstore cluster`."""
     command.verb("enable-ha", _enable_ha, "Make a running cluster highly available.")
-    remove = command.verb("remove-host", _remove_host, "Remove a host, its drives and membership.")
+    remove = command.verb(
+        "remove-host", partial(_remove_host, command), "Remove a host, its drives and membership."
+    )
     remove.add_argument("host", help="its name or address")
     remove.add_argument(
         "--force", action="store_true", help="remove a host that is down even if data is lost"
@@ -130,27 +134,61 @@ def _enable_ha(options: Options) -> Answer:
     return f"The cluster is highly available. Its members are {', '.join(names)}."
 
 
-def _remove_host(options: Options) -> Answer:
+def _remove_host(command: NounCommand, options: Options) -> Answer:
     name = options["host"].strip()
     site, rotates = Site.of(config()), options["rotate_password"]
     if rotates:
-        cluster_password.require_possible(site, leaving=name)
+        try:
+            site = cluster_password.prepare(site, _say, leaving=name)
+        except InvalidRequest as error:
+            raise CommandError(
+                f"Nothing was removed, because the password cannot be rotated. {error.message} To"
+                " remove the host now, leave out --rotate-password."
+            ) from None
     removed = removal.remove_host(
         site, name, force=options["force"], wait=wait_with_progress, actor=ACTOR
     )
-    if rotates:
-        _say(f"{name} is removed. Rotating the cluster's password.")
-        maintenance.rotate_password(_site())
+    is_rotated = rotates and _rotate_after_removal(command, name)
+    warning = _what_a_removed_host_knows(site, is_rotated=is_rotated)
     if options["json"]:
-        return {"host": name, "drives": removed, "password_rotated": rotates}
-    lines = [f"{name} is removed, with its drives. `objstore cluster status` shows any repairs."]
-    if rotates:
-        lines.append("The cluster's password is rotated. The host still knows the store's keys.")
-    elif site and site.membership.is_ha:
-        lines.append(
-            "It still knows the cluster's password: run `objstore cluster rotate-password`."
+        _say(warning)
+        return {"host": name, "drives": removed, "password_rotated": is_rotated}
+    done = f"{name} is removed, with its drives. `objstore cluster status` shows any repairs."
+    return f"{done}\n{warning}"
+
+
+def _rotate_after_removal(command: NounCommand, name: str) -> bool:
+    """A failure sets the command's exit status, and leaves it to report the removal."""
+    _say(
+        f"{name} is removed. Rotating the cluster's password. If this is interrupted, run"
+        " `objstore cluster rotate-password`."
+    )
+    try:
+        maintenance.rotate_password(_site())
+    except (StoreError, OperationalError) as error:
+        reason = (
+            error.message
+            if isinstance(error, StoreError)
+            else "The database cannot be used. Once it can, run `objstore cluster rotate-password`."
         )
-    return "\n".join(lines)
+        command.failure = (f"{name} is removed, but the password is not rotated. {reason}", 1)
+        return False
+    return True
+
+
+def _what_a_removed_host_knows(site: Site | None, *, is_rotated: bool) -> str:
+    keys = "the store's keys: wipe its home, or rotate them with `objstore keys`."
+    if is_rotated:
+        return f"The cluster's password is rotated. The host still knows {keys}"
+    if site is None:
+        password = "the passwords of your PostgreSQL and Redis: change them"
+    else:
+        first = "" if site.membership.is_ha else "`objstore cluster enable-ha` and then "
+        password = (
+            f"the cluster's password: run {first}`objstore cluster rotate-password` on a remaining"
+            " host"
+        )
+    return f"The host still knows {password}. It also knows {keys}"
 
 
 def _prepare_restart(options: Options) -> Answer:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 
 from django.core.management.base import CommandError
+from django.db import connection
 
 from objstore_core.base.config import config
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
@@ -43,6 +44,9 @@ def declare(command: NounCommand) -> None:
 
 
 def rotate_password(site: Site) -> None:
+    # The audit record needs the database, which an interrupted rotation may have made unusable.
+    cluster_password.finish_interrupted(site, _say)
+    connection.close()  # the end of a rotation closes every session
     audit.record(ACTOR, "cluster.rotate_password", site.name)
     cluster_password.rotate(site, _say)
 
@@ -73,7 +77,7 @@ def _say(text: str) -> None:
 
 
 def _rotate_password(options: Options) -> Answer:
-    rotate_password(cluster_password.require_possible(Site.of(config())))
+    rotate_password(cluster_password.prepare(Site.of(config()), _say))
     if options["json"]:
         return {"rotated": True}
     return "The password is rotated. Every server refuses the former one and its certificates."

@@ -33,34 +33,85 @@ _STAGES = {
 }
 
 
-def require_possible(site: Site | None, *, leaving: str = "") -> Site:
-    """Raises `InvalidRequest` unless every host, but for one that is `leaving`, can take part."""
-    if site is None or not site.membership.is_ha:
+def prepare(site: Site | None, say: Callable[[str], None], *, leaving: str = "") -> Site:
+    """Raises `InvalidRequest` unless every host, but for one that is `leaving`, can take part.
+
+    Even then, the running hosts first get the password of an interrupted rotation, without which
+    the database may be unusable. This needs neither PostgreSQL nor Redis.
+    """
+    if site is None:
+        raise InvalidRequest(
+            "This needs a cluster with the embedded database. If you run PostgreSQL and Redis"
+            " yourself, change their passwords there, and in DATABASE_URL and REDIS_URL."
+        )
+    if not site.membership.is_ha:
         raise InvalidRequest(
             "The password can be rotated only in a highly available cluster. Run `objstore cluster"
             " enable-ha` first."
         )
     roster, reports = Agents(site).survey()
+    own = roster.find(site.name)
+    # The command follows the rotation through this host's files, which only its agent updates.
+    if own is None or _is_named(own, leaving):
+        raise InvalidRequest("Run this on a host that stays in the cluster.")
+    if password := _unfinished(site):
+        _agree_on_password(site.config, password, say)
     for host in roster.hosts:
-        if leaving in (host.name, host.address, *host.profile.nodes):
-            if host.name == site.name:
-                raise InvalidRequest("Run this on a host that stays in the cluster.")
-        elif host.name not in reports:
-            raise InvalidRequest(f"{host.name} is down. Start or remove it first.")
-        elif reports[host.name].password is None:
+        if _is_named(host, leaving):
+            continue
+        if host.name not in reports:
+            then = ", and then finish the rotation with `objstore cluster rotate-password`"
+            raise InvalidRequest(
+                f"{host.name} is down. Start or remove it first{then if password else ''}."
+            )
+        if reports[host.name].password is None:
             raise InvalidRequest(f"{host.name} runs an earlier release. Upgrade it first.")
-    return site
+    return _site(site.config)
+
+
+def _is_named(host: Host, text: str) -> bool:
+    return text in (host.name, host.address, *host.profile.nodes)
+
+
+def _agree_on_password(config: Config, password: str, say: Callable[[str], None]) -> None:
+    """Take the running hosts to `USE`, if any host may have got there.
+
+    One that is down, or that stopped in the middle of that step, may have changed the password
+    without reporting it. Standbys with another password than the primary's cannot stream, so this
+    must not wait for a whole cluster. Both authorities stay trusted, so absent hosts can return.
+    """
+    roster, reports = Agents(_site(config)).survey()
+    stages = {
+        host: _stage_of(reports[host.name], password)
+        for host in roster.hosts
+        if host.name in reports
+    }
+    has_signed = all(stage >= Stage.SIGN for stage in stages.values())
+    behind = tuple(host for host, stage in stages.items() if stage == Stage.SIGN)
+    if behind and (has_signed or Stage.USE in stages.values()):
+        say("The running hosts take the password of an interrupted rotation.")
+        _request_step(config, behind, Step(password=password, stage=Stage.USE))
+
+
+def _stage_of(report: Report, password: str) -> int:
+    """How far a host has got in the rotation to this password; 0 if it has not begun."""
+    found = report.password
+    return found.stage if found and found.fingerprint == rotation.fingerprint(password) else 0
+
+
+def finish_interrupted(site: Site, say: Callable[[str], None]) -> None:
+    """After `prepare`. Does nothing unless a rotation has got too far to be abandoned."""
+    if unfinished := _unfinished(_site(site.config)):
+        say("Finishing an earlier rotation first.")
+        _pass_stages(site.config, unfinished, say)
 
 
 def rotate(site: Site, say: Callable[[str], None]) -> None:
-    """Finish an interrupted rotation, if there is one, and then make one of its own.
+    """Make a new rotation, after `finish_interrupted`.
 
     It returns once every server has been seen to refuse the former password and certificates.
     """
     config = site.config
-    if unfinished := _unfinished(site):
-        say("Finishing an earlier rotation first.")
-        _pass_stages(config, unfinished, say)
     former = _site(config).membership
     _pass_stages(config, secrets.token_hex(24), say)
 
@@ -94,6 +145,9 @@ def _pass_stages(config: Config, password: str, say: Callable[[str], None]) -> N
         step = Step(password=password, stage=stage)
         if stage is Stage.TRUST and not _unfinished(_site(config)):
             _wait_for(lambda: _unrest(config))
+        if stage is Stage.DONE:
+            # After this stage, no agent would set the password any more.
+            _wait_for(lambda: _refusing_password(_site(config), password))
         hosts = Agents(_site(config)).survey()[0].hosts
         # PostgreSQL has one password at a time. The other stages restart etcd, which takes turns.
         for group in [hosts] if stage is Stage.USE else [(host,) for host in hosts]:
@@ -102,23 +156,38 @@ def _pass_stages(config: Config, password: str, say: Callable[[str], None]) -> N
 
 def _take_step(config: Config, hosts: tuple[Host, ...], step: Step) -> None:
     """Wait until the hosts have restarted what the step concerns, and the cluster is whole."""
+    _request_step(config, hosts, step)
+    # After an interruption, some hosts may lack the password that the others already use.
+    if step.stage >= Stage.USE or not _is_password_changing(config):
+        _wait_for(lambda: _unrest(config))
 
+
+def _request_step(config: Config, hosts: tuple[Host, ...], step: Step) -> None:
     def ask(host: Host) -> str:
         try:
-            found = Agents(_site(config)).call(host.profile, "rotate", step).password
+            report = Agents(_site(config)).call(host.profile, "rotate", step)
         except InvalidRequest as error:
             return error.message
-        is_applied = found and found.fingerprint == rotation.fingerprint(step.password)
-        return "" if found and is_applied and found.stage >= step.stage else f"{host.name} is busy."
+        return "" if _stage_of(report, step.password) >= step.stage else f"{host.name} is busy."
 
     def complaint() -> str:
         with ThreadPoolExecutor(len(hosts)) as threads:
             return next(filter(None, list(threads.map(ask, hosts))), "")
 
     _wait_for(complaint)
-    # After an interruption, some hosts may lack the password that the others already use.
-    if step.stage >= Stage.USE or not _is_password_changing(config):
-        _wait_for(lambda: _unrest(config))
+
+
+def _refusing_password(site: Site, password: str) -> str:
+    """Empty once the primary accepts it. Standbys that were connected before stream regardless."""
+    primary = primary_of(*Agents(site).survey())
+    if primary is None:
+        return "The database has no primary."
+    try:
+        place = Source(site, primary.address).conninfo("objstore rotation")
+        psycopg.connect(place, password=password).close()
+    except psycopg.OperationalError:
+        return f"PostgreSQL on {primary.name} does not accept the new password."
+    return ""
 
 
 def _is_password_changing(config: Config) -> bool:

@@ -8,7 +8,11 @@ import psutil
 import psycopg
 import pytest
 
+from objstore_core.base.config import Config
+from objstore_site.failover import rotation
+from objstore_site.failover.rotation import Stage, Step
 from objstore_site.hosts import membership
+from objstore_site.keys import cluster_password
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 
@@ -168,3 +172,33 @@ def test_the_password_is_rotated_while_the_hosts_keep_running(cluster):
     for host in cluster.hosts:
         cluster.client(host).put_object(Bucket="kept", Key=host.name, Body=b"after")
     primary.manage("jobs", "run", "usage", "--wait")
+
+
+@pytest.mark.extended
+def test_a_rotation_is_finished_after_the_primary_died_as_the_only_host_with_the_password(cluster):
+    primary, new = cluster.settled(), "cd" * 24
+    survivor = next(host for host in cluster.hosts if host is not primary)
+    config = Config.from_env({"OBJSTORE_HOME": str(survivor.home)})
+    roster = wait_for(lambda: survivor.view, "the agent").roster
+    for stage in (Stage.TRUST, Stage.SIGN):
+        for host in roster.hosts:
+            cluster_password._take_step(config, (host,), Step(password=new, stage=stage))
+    primary = cluster.settled()
+    survivor = next(host for host in cluster.hosts if host is not primary)
+    step = Step(password=new, stage=Stage.USE)
+    cluster_password._take_step(config, (roster.find(primary.name),), step)
+    primary.kill()
+
+    refused = survivor.command("cluster", "rotate-password", within_s=400)
+    assert f"{primary.name} is down" in refused.stderr
+    write = ("cluster", "default-policy", "rep-3")
+    wait_for(lambda: survivor.command(*write).returncode == 0, "a commit", tail=cluster.log_tail)
+
+    primary.start(wait=False)
+    cluster.settled()
+    done = survivor.command("cluster", "rotate-password", within_s=1200)
+    assert done.returncode == 0, done.stderr + cluster.log_tail()
+    [password] = {membership.read(host.home).password for host in cluster.hosts}
+    assert password != new
+    assert not any(rotation.read(host.home) for host in cluster.hosts)
+    cluster.client(survivor).put_object(Bucket="kept", Key="resumed", Body=b"resumed")

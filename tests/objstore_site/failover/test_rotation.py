@@ -76,6 +76,10 @@ def test_the_golden_file_is_read_and_written_unchanged(config):
     assert file.read_text() == golden.read_text()
 
 
-def test_a_store_without_high_availability_is_told_what_to_do():
+def test_a_store_without_high_availability_is_told_what_to_do(tmp_path):
+    config = Config.from_env({"OBJSTORE_HOME": str(tmp_path)})
+    joining.init(config, "127.0.0.1", "a", use_ha=False)
     with pytest.raises(InvalidRequest, match="enable-ha"):
-        cluster_password.require_possible(None)
+        cluster_password.prepare(Site.of(config), print)
+    with pytest.raises(InvalidRequest, match="DATABASE_URL"):
+        cluster_password.prepare(None, print)
