@@ -33,6 +33,9 @@ class Cdn(models.Model):
     )
     urls = models.JSONField(help_text="Where purges go: each edge server, or the provider's API.")
     resource_id = models.TextField(blank=True, help_text="The zone, service or distribution.")
+    purge_by_tag = models.BooleanField(
+        default=False, db_default=False, help_text="CloudFront invalidates tags instead of paths."
+    )
     domain = models.TextField(blank=True, help_text="Tenants may attach at BUCKET.DOMAIN.")
     scheme = models.TextField(default="https", help_text="Of public URLs.")
     port = models.IntegerField(null=True, blank=True, help_text="Of public URLs, if unusual.")

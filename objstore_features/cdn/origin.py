@@ -29,10 +29,13 @@ HEADER = "x-objstore-cdn"
 MAX_TTL_S = 31_536_000
 
 _ATTACHMENT = """
-SELECT a.bucket_id, a.bucket, a.ttl_s, c.id, c.kind, c.secret
+SELECT a.bucket_id, a.bucket, a.ttl_s, c.id, c.kind, c.secret, c.purge_by_tag
 FROM cdn_attachment a JOIN cdn c ON c.id = a.cdn_id WHERE a.host = %s
 """
 _FORBIDS_CACHING = re.compile(r"\b(private|no-store|no-cache)\b")
+# Without this, an edge serves an expired copy for as long as the store is failing.
+_NEVER_STALE = "stale-if-error=0"
+_REPLACED = re.compile("s-maxage|stale-if-error", re.IGNORECASE)
 _LIFETIMES = [re.compile(rf'\b{name}\s*=\s*"?([0-9]{{1,20}})') for name in ("s-maxage", "max-age")]
 
 
@@ -50,6 +53,7 @@ class Fill:
     # Empty and None if the edge does not say.
     visitor_address: str
     is_secure: bool | None
+    purge_by_tag: bool = False
 
 
 async def authenticate(store: Store, header: str, host: str, path: str, token: str | None) -> Fill:
@@ -60,7 +64,7 @@ async def authenticate(store: Store, header: str, host: str, path: str, token: s
     refusal = AccessDenied("No bucket has this host name, or the CDN's secret is wrong.")
     if row is None:
         raise refusal
-    bucket_id, bucket, ttl_s, cdn_id, kind, sealed = row
+    bucket_id, bucket, ttl_s, cdn_id, kind, sealed, purge_by_tag = row
     credentials = Credentials.open(cdn_id, sealed)
     if not are_equal(given, credentials.origin_token(kind)):
         raise refusal
@@ -74,6 +78,7 @@ async def authenticate(store: Store, header: str, host: str, path: str, token: s
         link=None if token is None else links.verify(credentials, bucket_id, host, path, token),
         visitor_address=_address(address),
         is_secure=scheme == "https" if scheme else None,
+        purge_by_tag=purge_by_tag,
     )
 
 
@@ -92,6 +97,8 @@ def response_headers(
             shareable is None or "no-store" not in shareable.get("cache-control", "").lower()
         )
         control = "private, no-cache" if is_stored else "private, no-store"
+        if fill.kind == "cloudfront":
+            control += f", {_NEVER_STALE}"
         return headers | NOT_SHARED | {"cache-control": control}
     if fill.link is not None:
         # One copy serves links with different expiries, so browsers must ask the edge each time.
@@ -100,18 +107,19 @@ def response_headers(
         # No purge reaches a browser, so it keeps only what the object's owner allowed.
         control = shareable.get("cache-control", "max-age=0")
         if fill.kind == "cloudfront":
-            others = [one.strip() for one in control.split(",") if "s-maxage" not in one.lower()]
-            control = ", ".join([*others, f"s-maxage={ttl_s}"])
+            others = [one.strip() for one in control.split(",") if not _REPLACED.search(one)]
+            control = ", ".join([*others, f"s-maxage={ttl_s}", _NEVER_STALE])
     return headers | {
         "cache-control": control,
         "surrogate-control": f"max-age={ttl_s}",
-        "cloudflare-cdn-cache-control": f"max-age={ttl_s}",
+        "cloudflare-cdn-cache-control": f"max-age={ttl_s}, {_NEVER_STALE}",
         "x-accel-expires": str(ttl_s),
     }
 
 
 def _ttl_s(fill: Fill, raw_target: str, stored: Mapping[str, str]) -> int:
-    if fill.kind == "cloudfront" and not cloudfront.can_invalidate(raw_target, fill.path):
+    is_purged_by_path = fill.kind == "cloudfront" and not fill.purge_by_tag
+    if is_purged_by_path and not cloudfront.can_invalidate(raw_target, fill.path):
         return 0
     ttl_s = _stored_ttl_s(stored, fill.default_ttl_s)
     if fill.link is None:

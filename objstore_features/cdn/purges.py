@@ -99,7 +99,7 @@ def send_batch(cdn: Cdn, url_index: int) -> int:
     # Purges of a whole bucket go first: they are the ones that follow a change of permissions.
     is_narrow = Case(When(scope__in=(Scope.ALL, Scope.BUCKET), then=0), default=1)
     waiting = due().filter(cdn=cdn, url_index=url_index).order_by(is_narrow, "due", "id")
-    batch = list(waiting[: kinds.CLIENTS[cdn.kind].batch])
+    batch = list(waiting[: kinds.batch_size(cdn)])
     if not batch:
         return 0
     try:

@@ -51,6 +51,7 @@ class Definition:
     kind: str | None = None
     urls: list[str] | None = None
     resource_id: str | None = None
+    purge_by_tag: bool | None = None
     domain: str | None = None
     scheme: str | None = None
     port: int | None = None
@@ -74,6 +75,8 @@ def add(name: str, given: Definition, *, actor: str) -> Cdn:
         feed.finish_resync(purges.CONSUMER, feed.begin_resync(purges.CONSUMER))
     cdn = _new(name, given)
     cdn.save()
+    if cdn.purge_by_tag:
+        purges.add_everything(cdn, "CDN added")  # no tag reaches what it has cached without tags
     audit.record(actor, "cdn.add", name, kind=cdn.kind, urls=cdn.urls)
     return cdn
 
@@ -85,10 +88,10 @@ def update(name: str, given: Definition, *, actor: str) -> Cdn:
     cdn = find(name)
     if given.kind not in (None, cdn.kind):
         raise InvalidArgument("A CDN's kind cannot be changed. Add another CDN.", field="kind")
-    before = cdn.urls, cdn.resource_id
+    before = cdn.urls, cdn.resource_id, cdn.purge_by_tag
     _apply(cdn, given, Credentials.open(cdn.id, bytes(cdn.secret)))
     cdn.save()
-    if (cdn.urls, cdn.resource_id) != before:
+    if (cdn.urls, cdn.resource_id, cdn.purge_by_tag) != before:
         purges.add_everything(cdn, "CDN changed")
     for index in range(len(cdn.urls)):
         enqueue(CDN_PURGE, job_subject(cdn.name, index))
@@ -118,23 +121,30 @@ def purge_everything(name: str, *, actor: str) -> None:
     audit.record(actor, "cdn.purge", name)
 
 
-def send_test(name: str) -> None:
-    """Purge an unused key at each URL now; `InvalidRequest` says why that failed."""
-    _send_test(find(name))
+def send_test(name: str) -> list[str]:
+    """Purge an unused key at each URL now; `InvalidRequest` says why that failed.
+
+    Returns warnings about the provider's settings.
+    """
+    return _send_test(find(name))
 
 
-def test_settings(existing: str | None, given: Definition, *, actor: str) -> None:
+def test_settings(existing: str | None, given: Definition, *, actor: str) -> list[str]:
     """`send_test` for a new CDN, or for an existing one with these changes, without saving it."""
     if existing is None:
-        _send_test(_new("", given))
-        return
+        return _send_test(_new("", given))
     cdn = find(existing)
     known_urls = set(cdn.urls)
     _apply(cdn, given, Credentials.open(cdn.id, bytes(cdn.secret)))
     if not known_urls.issuperset(cdn.urls):
         # Stored credentials go to a new address, which must leave a trace as an update does.
         audit.record(actor, "cdn.test", existing, urls=cdn.urls)
-    _send_test(cdn)
+    return _send_test(cdn)
+
+
+def describe_test(warnings: list[str]) -> str:
+    """What to tell the operator after a test that passed."""
+    return "\n".join(["The CDN accepted the purge.", *(f"Warning: {one}" for one in warnings)])
 
 
 def dependents(cdn: Cdn) -> Iterator[Dependent]:
@@ -149,12 +159,13 @@ def dependents(cdn: Cdn) -> Iterator[Dependent]:
         )
 
 
-def _send_test(cdn: Cdn) -> None:
+def _send_test(cdn: Cdn) -> list[str]:
     try:
         for url in cdn.urls:
             kinds.send(cdn, url, [Target(Purge.Scope.KEY, "", "objstore-purge-test")])
     except PurgeFailed as error:
         raise InvalidRequest(f"The test purge failed: {error}") from error
+    return kinds.check(cdn)
 
 
 def find(name: str) -> Cdn:
@@ -182,6 +193,7 @@ def status(cdn: Cdn) -> dict[str, Any]:
         "kind": cdn.kind,
         "urls": cdn.urls,
         "resource_id": cdn.resource_id,
+        "purge_by_tag": cdn.purge_by_tag,
         "domain": cdn.domain,
         "scheme": cdn.scheme,
         "port": cdn.port,
@@ -205,6 +217,8 @@ def _apply(cdn: Cdn, given: Definition, stored: Credentials) -> None:
         cdn.urls = list(dict.fromkeys(_checked_url(url, cdn.kind) for url in given.urls))
     if given.resource_id is not None:
         cdn.resource_id = given.resource_id.strip()
+    if given.purge_by_tag is not None:
+        cdn.purge_by_tag = given.purge_by_tag
     if given.domain is not None:
         cdn.domain = given.domain and host_names.parse(given.domain, "domain")
     if given.port is not None:
@@ -235,6 +249,11 @@ def _check(cdn: Cdn, credentials: Credentials) -> None:
     if not 1 <= len(cdn.urls) <= (1 if is_provider else MAX_URLS):
         wanted = "one API URL" if is_provider else f"the URLs of 1 to {MAX_URLS} edge servers"
         raise InvalidArgument(f"{label} needs {wanted}.", field="urls")
+    if cdn.purge_by_tag and cdn.kind != "cloudfront":
+        raise InvalidArgument(
+            f"Only CloudFront has this setting: {label} is always purged by tag.",
+            field="purge_by_tag",
+        )
     for name, value, pattern, is_needed, what in (
         ("resource_id", cdn.resource_id, _IDENTIFIER, is_provider, "resource id"),
         ("api_token", credentials.api_token, _TOKEN, is_provider, "API token"),

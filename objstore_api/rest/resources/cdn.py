@@ -43,6 +43,9 @@ class CdnSettingsSerializer(Shape):
     resource_id = serializers.CharField(
         required=False, help_text="The Cloudflare zone, Fastly service or CloudFront distribution."
     )
+    purge_by_tag = serializers.BooleanField(
+        required=False, help_text="CloudFront invalidates cache tags instead of paths."
+    )
     api_token = serializers.CharField(required=False, help_text="Or AWS's secret access key.")
     api_key_id = serializers.CharField(required=False, help_text="AWS's access key id.")
 
@@ -67,6 +70,7 @@ class CdnSerializer(PurgeBacklogSerializer):
     kind = Text()
     urls = serializers.ListField(child=Text())
     resource_id = Text(allow_blank=True)
+    purge_by_tag = serializers.BooleanField()
     domain = Text(allow_blank=True)
     scheme = Text()
     port = serializers.IntegerField(allow_null=True)
@@ -180,8 +184,9 @@ class CdnTrialView(ApiView):
         """Send a harmless purge to each URL from the console's host. Nothing is saved."""
         given = self.body(CdnTrialSerializer)
         existing = given.pop("existing")
-        registry.test_settings(existing, registry.Definition(**given), actor=self.identity.actor)
-        return Response({"detail": "The CDN accepted the purge."})
+        definition = registry.Definition(**given)
+        warnings = registry.test_settings(existing, definition, actor=self.identity.actor)
+        return Response({"detail": registry.describe_test(warnings)})
 
 
 @route("cdns/<str:name>/purges")

@@ -36,3 +36,25 @@ def purge(endpoint: Endpoint, targets: Sequence[tags.Target]) -> None:
             f"Cloudflare answered {answer.status}: {reasons or 'no reason given'}",
             wait_s if answer.status == 429 else 0,
         )
+
+
+def check(endpoint: Endpoint) -> list[str]:
+    """Warnings about the zone. They are not errors, since a cache rule can override the zone."""
+    answer = request(
+        "GET",
+        f"{endpoint.url}/zones/{endpoint.resource_id}/settings/browser_cache_ttl",
+        {"Authorization": f"Bearer {endpoint.credentials.api_token}"},
+    )
+    result = answer.json().get("result")
+    ttl_s = result.get("value") if isinstance(result, dict) else None
+    if answer.status != 200 or not isinstance(ttl_s, int):
+        return [
+            f"The zone's Browser Cache TTL was not checked: Cloudflare answered {answer.status}."
+            " Give the token Zone Settings Read, or check that it is Respect Existing Headers."
+        ]
+    if ttl_s == 0:
+        return []
+    return [
+        f"The zone's Browser Cache TTL lets browsers keep purged objects for {ttl_s} s. Set it to"
+        " Respect Existing Headers, unless a cache rule does that for the buckets' host names."
+    ]

@@ -25,6 +25,7 @@ class Endpoint:
     url: str
     resource_id: str
     credentials: Credentials
+    purge_by_tag: bool = False
 
 
 class PurgeFailed(Exception):

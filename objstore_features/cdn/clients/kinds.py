@@ -20,26 +20,52 @@ class Client(NamedTuple):
     purge: Callable[[Endpoint, Sequence[Target]], None]
     batch: int
     default_url: str = ""
+    check: Callable[[Endpoint], list[str]] | None = None
 
 
 CLIENTS = {
     "varnish": Client(self_hosted.purge, self_hosted.BATCH),
     "nginx": Client(self_hosted.purge, self_hosted.BATCH),
-    "cloudflare": Client(cloudflare.purge, cloudflare.BATCH, cloudflare.API_URL),
+    "cloudflare": Client(cloudflare.purge, cloudflare.BATCH, cloudflare.API_URL, cloudflare.check),
     "fastly": Client(fastly.purge, fastly.BATCH, fastly.API_URL),
-    "cloudfront": Client(cloudfront.purge, cloudfront.BATCH, cloudfront.API_URL),
+    "cloudfront": Client(cloudfront.purge, cloudfront.BATCH, cloudfront.API_URL, cloudfront.check),
 }
+
+
+def batch_size(cdn: Cdn) -> int:
+    """The most targets in one request to this CDN."""
+    return cloudfront.TAG_BATCH if cdn.purge_by_tag else CLIENTS[cdn.kind].batch
 
 
 def send(cdn: Cdn, url: str, targets: Sequence[Target]) -> None:
     """Purge one batch. The message of a `PurgeFailed` is safe to store and show."""
-    credentials = Credentials.open(cdn.id, bytes(cdn.secret))
-    endpoint = Endpoint(url=url, resource_id=cdn.resource_id, credentials=credentials)
+    endpoint = _endpoint(cdn, url)
     try:
         CLIENTS[cdn.kind].purge(endpoint, targets)
     except PurgeFailed as error:
-        reason = str(error)
-        for secret in filter(None, (credentials.api_token, credentials.secret)):
-            reason = reason.replace(secret, "(secret)")
-        shown = "".join(one if one.isprintable() else " " for one in reason[:_MAX_ERROR_LENGTH])
-        raise PurgeFailed(shown, error.retry_after_s) from None
+        raise PurgeFailed(_shown(error, endpoint.credentials), error.retry_after_s) from None
+
+
+def check(cdn: Cdn) -> list[str]:
+    """Warnings about the provider's settings, or about why they could not be read."""
+    if (check_settings := CLIENTS[cdn.kind].check) is None:
+        return []
+    endpoint = _endpoint(cdn, cdn.urls[0])
+    try:
+        return check_settings(endpoint)
+    except PurgeFailed as error:
+        return [f"The CDN's settings were not checked. {_shown(error, endpoint.credentials)}"]
+
+
+def _endpoint(cdn: Cdn, url: str) -> Endpoint:
+    credentials = Credentials.open(cdn.id, bytes(cdn.secret))
+    return Endpoint(
+        url=url, resource_id=cdn.resource_id, credentials=credentials, purge_by_tag=cdn.purge_by_tag
+    )
+
+
+def _shown(error: PurgeFailed, credentials: Credentials) -> str:
+    reason = str(error)
+    for secret in filter(None, (credentials.api_token, credentials.secret)):
+        reason = reason.replace(secret, "(secret)")
+    return "".join(one if one.isprintable() else " " for one in reason[:_MAX_ERROR_LENGTH])

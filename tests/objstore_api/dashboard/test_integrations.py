@@ -190,6 +190,17 @@ def test_an_unsaved_cdn_is_tested_at_its_provider(client, name):
     assert not Cdn.objects.filter(name=name).exists()
 
 
+def test_purging_cloudfront_by_tag_is_turned_on_and_off(client, name):
+    given = {"secret": "a" * 32, "resource_id": "D1", "api_key_id": "K1", "api_token": "t" * 8}
+    given["urls"] = "http://127.0.0.1:9"
+    save(client, "cdns/new/?kind=cloudfront", name=name, purge_by_tag="on", **given)
+    cdn = Cdn.objects.get(name=name)
+    assert (cdn.purge_by_tag, cdn.purges.get().scope) == (True, "all")
+    save(client, f"cdns/{name}/edit/", purge_by_tag="")
+    assert not Cdn.objects.get(name=name).purge_by_tag
+    cdn.delete()
+
+
 @pytest.mark.parametrize("page", [b"<html></html>", b"<!doctype html><br>"])
 def test_a_web_page_does_not_pass_for_a_remote(client, page):
     with serving(lambda call: (200, {"content-type": "text/html"}, page)) as console:

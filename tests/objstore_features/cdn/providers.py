@@ -25,6 +25,8 @@ def _json(status, document, **headers):
 
 class Cloudflare:
     batch, allowance = 100, 25
+    # None if the token may not read the zone's settings.
+    browser_ttl_s = 0
 
     def __init__(self):
         self.purged = []
@@ -36,6 +38,11 @@ class Cloudflare:
 
         if call.headers.get("authorization") != f"Bearer {TOKEN}":
             return error(401, 10000, "Authentication error")
+        if (call.method, call.target) == ("GET", f"/zones/{RESOURCE}/settings/browser_cache_ttl"):
+            if self.browser_ttl_s is None:
+                return error(403, 9109, "Unauthorized to access requested resource")
+            result = {"id": "browser_cache_ttl", "value": self.browser_ttl_s}
+            return _json(200, {"success": True, "errors": [], "result": result})
         if (call.method, call.target) != ("POST", f"/zones/{RESOURCE}/purge_cache"):
             return error(404, 7003, "Could not route to the zone")
         tags = json.loads(call.body)["tags"]
@@ -73,6 +80,7 @@ class Fastly:
 
 class CloudFront:
     batch, allowance = 3000, 3000
+    tag_header, status, may_read, uncached_errors = None, "Deployed", True, ()
     NAMESPACE = {"": "http://cloudfront.amazonaws.com/doc/2020-05-31/"}
 
     def __init__(self):
@@ -85,6 +93,8 @@ class CloudFront:
 
         if not self._is_signed(call):
             return error(403, "SignatureDoesNotMatch")
+        if (call.method, call.target) == ("GET", f"/2020-05-31/distribution/{RESOURCE}"):
+            return (200, {}, self._distribution()) if self.may_read else error(403, "AccessDenied")
         if call.target != f"/2020-05-31/distribution/{RESOURCE}/invalidation":
             return error(404, "NoSuchDistribution")
         root = ElementTree.fromstring(call.body)
@@ -94,7 +104,8 @@ class CloudFront:
             return error(400, "InconsistentQuantities")
         if len(paths) > self.batch:
             return error(413, "BatchTooLarge")
-        is_valid = all(re.fullmatch(r"/[^\s*~<>\"#\x80-\U0010ffff]{0,3999}\*?", p) for p in paths)
+        item = r"/[^\s*~<>\"#\x80-\U0010ffff]{0,3999}\*?|#[!-)+\--~]{1,256}"
+        is_valid = all(re.fullmatch(item, p) for p in paths)
         if not is_valid or not reference or reference in self.references:
             return error(400, "InvalidArgument")
         wildcards = sum(path.endswith("*") for path in paths)
@@ -106,11 +117,26 @@ class CloudFront:
         self.purged += paths
         return 201, {}, b"<Invalidation><Id>I1</Id><Status>InProgress</Status></Invalidation>"
 
+    def _distribution(self):
+        errors = "".join(
+            f"<CustomErrorResponse><ErrorCode>{status}</ErrorCode>"
+            "<ErrorCachingMinTTL>0</ErrorCachingMinTTL></CustomErrorResponse>"
+            for status in self.uncached_errors
+        )
+        tags = f"<CacheTagConfig><HeaderName>{self.tag_header}</HeaderName></CacheTagConfig>"
+        return (
+            f'<Distribution xmlns="{self.NAMESPACE[""]}"><Status>{self.status}</Status>'
+            "<DistributionConfig><Origins><HeaderName>X-Objstore-Cdn</HeaderName></Origins>"
+            f"<CustomErrorResponses><Items>{errors}</Items></CustomErrorResponses>"
+            f"{tags if self.tag_header else ''}</DistributionConfig></Distribution>"
+        ).encode()
+
     def _is_signed(self, call):
         given = call.headers["authorization"]
         names = re.search("SignedHeaders=([^,]+)", given)[1].split(";")
         url = f"http://{call.headers['host']}{call.target}"
-        request = AWSRequest("POST", url, {name: call.headers[name] for name in names}, call.body)
+        signed = {name: call.headers[name] for name in names}
+        request = AWSRequest(call.method, url, signed, call.body)
         request.context["timestamp"] = call.headers["x-amz-date"]
         auth = SigV4Auth(Credentials(KEY_ID, TOKEN), "cloudfront", "us-east-1")
         text = auth.string_to_sign(request, auth.canonical_request(request))

@@ -60,6 +60,7 @@ def fill(site, host, target, method="GET", token=sign(SECRET, "origin")):  # noq
         {"domain": "https://cdn.example.net"},
         {"api_token": "not-for-varnish"},
         {"kind": "fastly"},
+        {"purge_by_tag": True},
         {"kind": "fastly", "resource_id": "../x", "api_token": "0" * 32},
         {"kind": "fastly", "resource_id": "x", "api_token": "0" * 32, "urls": ["http://api.test"]},
     ],

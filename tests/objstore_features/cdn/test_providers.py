@@ -1,8 +1,10 @@
 """Cloudflare, Fastly and CloudFront, as mocks: purges, limits, errors and response headers."""
 
+from io import StringIO
 from urllib.parse import quote, urlsplit
 
 import pytest
+from django.core.management import call_command
 
 from objstore_core.base import config
 from objstore_core.jobs.step import NotYet
@@ -21,6 +23,7 @@ from tests.support.front import serving
 from tests.support.raw_asgi import plain
 from workers.handlers.caches.cdn_purge import cdn_purge
 
+UNCACHED = "private, no-cache, stale-if-error=0"
 only_cloudfront = pytest.mark.parametrize("provider", ["cloudfront"], indirect=True)
 
 
@@ -66,7 +69,14 @@ def test_an_overwrite_purges_what_the_response_named(provider, s3, bucket, fill)
     else:
         names, lifetime = ["/a/b.jpg"], answer["cache-control"]
     assert provider.purged == names[-1:]
-    assert lifetime in ("max-age=500", "max-age=0, s-maxage=500")
+    assert (
+        lifetime
+        == {
+            "cloudflare": "max-age=500, stale-if-error=0",
+            "fastly": "max-age=500",
+            "cloudfront": "max-age=0, s-maxage=500, stale-if-error=0",
+        }[provider.kind]
+    )
 
 
 def test_many_purges_go_in_batches_within_the_limits(provider, api, bucket):
@@ -129,7 +139,8 @@ def test_links_are_checked_by_the_store_and_never_cached(provider, api, s3, buck
     url = api.post("presign", {"bucket": bucket, "key": "k", "cdn": True}).json()["url"]
     assert url.startswith(f"https://{bucket}.{DOMAIN}/k?")
     answer = fill(f"/k?{urlsplit(url).query}")
-    assert (answer.body, answer["cache-control"]) == (b"one", "private, no-cache")
+    control = UNCACHED if provider.kind == "cloudfront" else "private, no-cache"
+    assert (answer.body, answer["cache-control"]) == (b"one", control)
     assert answer["cdn-cache-control"] == "no-store"
     assert fill("/k").status == fill(f"/k?{urlsplit(url).query}", "wrong").status == 403
 
@@ -163,7 +174,7 @@ def test_a_tiered_object_is_requested_every_day(provider, s3, bucket, fill):
     for name, ttl_s in (("STANDARD", 999999), ("INTELLIGENT_TIERING", 86400)):
         s3.put_object(Bucket=bucket, Key="k", StorageClass=name, CacheControl="s-maxage=999999")
         answer = fill("/k")
-        assert answer["cache-control"] == f"s-maxage={ttl_s}"
+        assert answer["cache-control"] == f"s-maxage={ttl_s}, stale-if-error=0"
         assert answer["surrogate-control"] == f"max-age={ttl_s}"
 
 
@@ -172,7 +183,7 @@ def test_a_fill_that_could_miss_both_purges_is_not_cached(provider, s3, bucket, 
     s3.put_object(Bucket=bucket, Key="k", Body=b"one", ACL="public-read")
     with config.override(cdn={"repeat_after_s": 1e-6}):
         answer = fill("/k")
-    assert (answer.body, answer["cache-control"]) == (b"one", "private, no-cache")
+    assert (answer.body, answer["cache-control"]) == (b"one", UNCACHED)
 
 
 @only_cloudfront
@@ -185,7 +196,7 @@ def test_cloudfront_may_cache_only_what_an_invalidation_reaches(provider, s3, bu
         assert "s-maxage" in fill(f"/{quote(key)}")["cache-control"]
     for target in ("/%70lain", "/plain?v=2", "/%61/b%20c~*"):
         answer = fill(target)
-        assert (answer.status, answer["cache-control"]) == (200, "private, no-cache")
+        assert (answer.status, answer["cache-control"]) == (200, UNCACHED)
     run_purges()
     assert provider.purged == ["/a/b*", "/d/*", "/plain"]
 
@@ -196,3 +207,100 @@ def test_too_many_wildcards_become_one(provider, api, bucket):
     purge(api, bucket, prefixes=[f"p{number}/" for number in range(16)])
     run_purges()
     assert provider.purged == ["/*"]
+
+
+def command(*arguments):
+    output = StringIO()
+    call_command("cdn", *arguments, stdout=output)
+    return output.getvalue()
+
+
+@only_cloudfront
+def test_cloudfront_is_given_no_leave_to_serve_stale_objects_or_errors(provider, s3, bucket, fill):
+    control = "max-age=5, Stale-If-Error=600"
+    s3.put_object(Bucket=bucket, Key="k", ACL="public-read", CacheControl=control)
+    assert fill("/k")["cache-control"] == "max-age=5, s-maxage=5, stale-if-error=0"
+    assert (fill("/absent").status, fill("/absent")["cache-control"]) == (403, UNCACHED)
+
+
+@pytest.mark.parametrize("provider", ["cloudflare"], indirect=True)
+def test_a_test_warns_of_cloudflares_browser_ttl(provider, operator):
+    assert "Warning" not in command("test", "cdn")
+    provider.browser_ttl_s = 14400
+    assert "purged objects for 14400 s" in command("test", "cdn")
+    provider.browser_ttl_s = None
+    tried = operator.post("connection-tests/cdns", {"existing": "cdn"}, expect=200).json()
+    assert "Give the token Zone Settings Read" in tried["detail"]
+
+
+@only_cloudfront
+def test_a_test_warns_of_the_errors_that_cloudfront_caches(provider):
+    provider.uncached_errors = (500, 502)
+    assert "errors with status 503, 504." in command("test", "cdn")
+    provider.uncached_errors = (500, 502, 503, 504)
+    assert "caches errors" not in command("test", "cdn")
+    provider.may_read = False
+    assert "needs cloudfront:GetDistribution" in command("test", "cdn")
+
+
+@pytest.fixture
+def tagged(provider):
+    provider.tag_header = "Cache-Tag"
+    command("set", "cdn", "--purge-by-tag")
+    run_purges()
+    run_purges(repeat=True)
+    provider.purged.clear()
+    return provider
+
+
+@only_cloudfront
+def test_with_tags_no_purge_of_a_bucket_reaches_another(tagged, api, s3, bucket, fill):
+    s3.put_object(Bucket=bucket, Key="a/b c", ACL="public-read")
+    answer = fill("/%61/b%20c?v=2")
+    assert "s-maxage=500" in answer["cache-control"]
+    _, of_bucket, of_folder, of_key = (f"#{tag}" for tag in answer["cache-tag"].split(","))
+    run_purges()
+    assert tagged.purged == [of_key]
+    purge(api, bucket)
+    purge(api, bucket, prefixes=["a/", *(f"p{number}/" for number in range(200))])
+    run_purges()
+    assert {of_bucket, of_folder} < set(tagged.purged)
+    assert len(tagged.purged) == 203
+    assert all(item.startswith("#") and item != "#objstore" for item in tagged.purged)
+    assert max(call.body.count(b"<Path>") for call in tagged.front.calls) == 150
+
+
+@only_cloudfront
+@pytest.mark.parametrize(
+    ("setting", "value", "reason"),
+    [
+        ("tag_header", None, "CacheTagConfig"),
+        ("tag_header", "x-amz-meta-cache-tag", "CacheTagConfig"),
+        ("may_read", False, "cloudfront:GetDistribution"),
+    ],
+)
+def test_a_purge_by_tag_that_might_do_nothing_fails(
+    tagged, api, operator, bucket, setting, value, reason
+):
+    setattr(tagged, setting, value)
+    purge(api, bucket)
+    run_purges()
+    assert tagged.purged == []
+    assert reason in operator.get("cdns/cdn").json()["last_error"]
+    assert reason in operator.post("cdns/cdn/test", expect=400).json()["detail"]
+    operator.patch("cdns/cdn", {"purge_by_tag": False}, expect=200)
+    run_purges()
+    assert tagged.purged == ["/*"]
+
+
+@only_cloudfront
+def test_turning_tags_on_purges_untagged_copies_once_it_is_deployed(provider, operator):
+    provider.tag_header, provider.status = "cache-tag", "InProgress"
+    operator.patch("cdns/cdn", {"purge_by_tag": True}, expect=200)
+    run_purges()
+    assert provider.purged == []
+    provider.status = "Deployed"
+    run_purges()
+    assert provider.purged == ["/*"]
+    command("set", "cdn", "--port", "8443")
+    assert operator.patch("cdns/cdn", {"port": 0}, expect=200).json()["purge_by_tag"] is True

@@ -48,6 +48,10 @@ class CdnForm(IntegrationForm):
     resource_id = forms.CharField()
     api_key_id = forms.CharField(label="Access key id")
     api_token = SecretField(label="API token")
+    purge_by_tag = forms.BooleanField(
+        required=False,
+        help_text="The distribution must read tags from Cache-Tag. A change purges everything.",
+    )
     urls = forms.CharField(label="Purge URLs", help_text="Of each server, separated by spaces.")
     tenant = tenant_field("They can attach their buckets to this CDN.")
     domain = forms.CharField(required=False, help_text="Tenants may attach at BUCKET.DOMAIN.")
@@ -64,13 +68,15 @@ class CdnForm(IntegrationForm):
         if self.kind == "cloudfront":
             self.fields["api_token"].label = "Secret access key"
         else:
-            self.drop("api_key_id")
+            self.drop("api_key_id", "purge_by_tag")
         if self.saved:
             self.keep_if_empty("secret", "api_token", "api_key_id")
 
     def body(self) -> Json:
         """Empty secrets keep their values; other empty fields remove theirs."""
         body = {"domain": "", "tenant": "", "port": 0} | self.filled(*self.fields)
+        if "purge_by_tag" in self.fields:
+            body["purge_by_tag"] = self.cleaned_data["purge_by_tag"]
         body["urls"] = self.cleaned_data["urls"].replace(",", " ").split()
         return body if self.saved else body | {"kind": self.kind}
 

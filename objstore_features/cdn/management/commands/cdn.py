@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from argparse import ArgumentParser
+from argparse import ArgumentParser, BooleanOptionalAction
 from pathlib import Path
 
 from objects import blocking
@@ -30,7 +30,7 @@ class Command(NounCommand):
         self.verb("list", self.list_cdns, "List the CDNs with their backlog of purges.")
         add = self.verb("add", self.add, "Register a CDN.")
         change = self.verb("set", self.change, "Change a CDN. What is not given stays.")
-        test = self.verb("test", self.test, "Send a harmless purge now.")
+        test = self.verb("test", self.test, "Send a harmless purge, and check the CDN's settings.")
         remove = self.verb("remove", self.remove, "Remove a CDN that has no buckets.")
         purge = self.verb("purge-all", self.purge_all, "Purge all that a CDN has from this store.")
         history = self.verb("purges", self.purges, "List a CDN's latest purges.")
@@ -99,8 +99,7 @@ class Command(NounCommand):
         return registry.status(registry.update(options["name"], _definition(options), actor=ACTOR))
 
     def test(self, options: Options) -> Answer:
-        registry.send_test(options["name"])
-        return "The CDN accepted the purge."
+        return registry.describe_test(registry.send_test(options["name"]))
 
     def remove(self, options: Options) -> Answer:
         registry.remove(options["name"], force=options["force"], actor=ACTOR)
@@ -167,6 +166,11 @@ def _definition_options(verb: ArgumentParser, *, is_new: bool) -> None:
     verb.add_argument(
         "--resource-id", help="The Cloudflare zone, Fastly service or CloudFront distribution."
     )
+    verb.add_argument(
+        "--purge-by-tag",
+        action=BooleanOptionalAction,
+        help="For CloudFront, invalidate cache tags instead of paths. A change purges everything.",
+    )
     verb.add_argument("--api-token-file", help="Holds the API token, or AWS's secret access key.")
     verb.add_argument("--api-key-id", help="For CloudFront, AWS's access key id.")
 
@@ -175,6 +179,7 @@ def _definition(options: Options) -> registry.Definition:
     plain = ("kind", "domain", "scheme", "port", "tenant", "resource_id", "api_key_id")
     return registry.Definition(
         urls=options["url"],
+        purge_by_tag=options["purge_by_tag"],
         secret=_read_secret(options["secret_file"]),
         api_token=_read_secret(options["api_token_file"]),
         **{name: options.get(name) for name in plain},
