@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import aclosing
 from typing import Protocol
 
@@ -45,6 +45,7 @@ class LargeObject:
         self._found, self._segments = found, listed
         self._finder = SegmentFinder(who, found.bucket.tenant_id)
         self.version = _described(found.version, size, etag)
+        self._checked = ByteRange(0, 0)
 
     @classmethod
     async def of(cls, store: Store, who: Requester, found: Found) -> LargeObject | None:
@@ -75,27 +76,41 @@ class LargeObject:
         """Raise unless each segment exists and the requester may read it. Reads no content."""
         await find_all(store, self._finder, await self.segments(store))
 
+    async def check(self, store: Store, part: ByteRange) -> None:
+        """Raise unless the segments of this range can be read, up to `MAX_CHECKED_SEGMENTS`."""
+        if self._checked.start <= part.start and part.stop <= self._checked.stop:
+            return
+        assert self._found.version is not None
+        pending = list(_overlapping(await self.segments(store), part))
+        if DYNAMIC in self._found.version.headers:
+            # The listing has just found them, but not the segments of the manifests among them.
+            pending = [(segment, wanted) for segment, wanted in pending if segment.sub_slo]
+        remaining = MAX_CHECKED_SEGMENTS
+        while pending and remaining > 0:
+            batch = [(segment, wanted) for segment, wanted in pending[:_AT_ONCE] if segment.name]
+            del pending[:_AT_ONCE]
+            remaining -= len(batch)
+            found = await asyncio.gather(*(self._finder.find(store, one) for one, _ in batch))
+            for (segment, wanted), one in zip(batch, found, strict=True):
+                reading.require_readable(one.found)
+                if segment.sub_slo and len(pending) < remaining:
+                    pending += _overlapping(await load(store, one.found), wanted)
+        self._checked = part
+
     async def open(self, store: Store, part: ByteRange | None = None) -> Reading:
-        """A first segment that cannot be read is an error before a response has begun."""
+        """A segment that is missing now is an error before a response has begun."""
         part = ByteRange(0, self.version.size) if part is None else part
+        await self.check(store, part)
         stream = _Stream(self._pieces(store, await self.segments(store), part, 1))
         return Reading(self.version, part.start, part.stop, None, stream, await stream.next())
 
     async def _pieces(
         self, store: Store, listed: list[Segment], part: ByteRange, depth: int
     ) -> AsyncGenerator[Piece]:
-        offset = 0
-        for segment in listed:
-            used = segment.part
-            start, stop = max(part.start - offset, 0), min(part.stop - offset, len(used))
-            offset += len(used)
-            if start < stop:
-                wanted = ByteRange(used.start + start, used.start + stop)
-                async with aclosing(self._of_segment(store, segment, wanted, depth)) as pieces:
-                    async for piece in pieces:
-                        yield piece
-        if offset < part.stop:
-            raise SegmentUnavailable("The segments are shorter than the manifest says.")
+        for segment, wanted in _overlapping(listed, part):
+            async with aclosing(self._of_segment(store, segment, wanted, depth)) as pieces:
+                async for piece in pieces:
+                    yield piece
 
     async def _of_segment(
         self, store: Store, segment: Segment, part: ByteRange, depth: int
@@ -159,6 +174,19 @@ class _Stream:
 
     async def close(self) -> None:
         await self._pieces.aclose()
+
+
+def _overlapping(listed: list[Segment], part: ByteRange) -> Iterator[tuple[Segment, ByteRange]]:
+    """The segments that hold a range of a large object, each with its own range of that."""
+    offset = 0
+    for segment in listed:
+        used = segment.part
+        start, stop = max(part.start - offset, 0), min(part.stop - offset, len(used))
+        offset += len(used)
+        if start < stop:
+            yield segment, ByteRange(used.start + start, used.start + stop)
+    if offset < part.stop:
+        raise SegmentUnavailable("The segments are shorter than the manifest says.")
 
 
 def _described(manifest: VersionView, size: int, etag: str) -> VersionView:

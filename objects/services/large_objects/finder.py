@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from uuid import UUID
 
+from buckets.directory import COPIES
 from objects.access import authorization
 from objects.access.absence import Existing, authorize_existing, existing
 from objects.access.parameters import Parameters
@@ -53,8 +54,16 @@ class SegmentFinder:
                 earlier := await self._earlier(store, found, segment)
             ):
                 return earlier
+            if (
+                found.bucket
+                and found.bucket.role in COPIES
+                and not _matches(found.version, segment)
+            ):
+                raise segments.incomplete_here()
             current = existing(found, self.who, "GetObject", None)
-        except (NoSuchBucket, NoSuchKey):
+        except (NoSuchBucket, NoSuchKey) as error:
+            if isinstance(error, NoSuchBucket) and container in self._buckets:
+                await segments.raise_if_held_elsewhere(store, self._buckets[container])
             raise SegmentUnavailable(f"The segment {segment.name} is missing.") from None
         if not _matches(current.version, segment):
             raise SegmentUnavailable(f"The segment {segment.name} has changed.")

@@ -12,7 +12,12 @@ from objects.services.large_objects import segments
 from objects.store import Store
 from objects.values.swift_headers import DYNAMIC, ETAG_SUFFIX, StaticSummary
 from objstore_core.base.db.pools import LISTING
-from objstore_core.base.errors import AccessDenied, NoSuchBucket, SegmentUnavailable
+from objstore_core.base.errors import (
+    AccessDenied,
+    CellUnavailable,
+    NoSuchBucket,
+    SegmentUnavailable,
+)
 
 # Past so many segments for one page, its other dynamic manifests keep their own size.
 MAX_SEGMENTS_PER_PAGE = 100_000
@@ -55,7 +60,7 @@ async def show_assembled(
             etag, size = summary.etag + ETAG_SUFFIX, summary.size
         elif DYNAMIC in headers and budget > 0:
             # The requester cannot read such an object either.
-            with suppress(AccessDenied, NoSuchBucket):
+            with suppress(AccessDenied, CellUnavailable, NoSuchBucket):
                 try:
                     listed = await segments.list_dynamic(
                         store, who, bucket.tenant_id, headers[DYNAMIC]

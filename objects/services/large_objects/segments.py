@@ -10,14 +10,18 @@ from uuid import UUID
 
 import msgspec
 
+from buckets.directory import COPIES
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.engine import containers
 from objects.engine.containers import ListedObject, ListQuery
+from objects.metadata.found import Question
+from objects.services import other_cells
 from objects.store import Store
 from objects.values import swift_headers
 from objects.values.swift_headers import StaticSummary
-from objstore_core.base.errors import NoSuchBucket, SegmentUnavailable
+from objstore_core.base import namespace
+from objstore_core.base.errors import CellUnavailable, NoSuchBucket, SegmentUnavailable
 from objstore_core.base.ranges import ByteRange
 
 MAX_STATIC_SEGMENTS = 1000
@@ -83,6 +87,24 @@ async def bucket_of(store: Store, tenant_id: UUID, container: str) -> str:
     return name
 
 
+async def raise_if_held_elsewhere(store: Store, name: str) -> None:
+    """For a bucket of segments that was not found: it must not pass for deleted if it exists."""
+    if (await store.look(Question(None, name))).bucket is not None:
+        return
+    request = namespace.forwarded.get()
+    if await other_cells.homes_elsewhere(store, [name]):
+        if request is not None and request.is_stale:
+            raise incomplete_here()
+        raise SegmentUnavailable("The container of the object's segments is in another cell.")
+    if await other_cells.has_bucket(store, name):
+        raise incomplete_here()
+
+
+def incomplete_here() -> CellUnavailable:
+    """The error for segments of which this cell has no copy, or one that may lag."""
+    return CellUnavailable("This cell may not have all segments of the object. Try again later.")
+
+
 def within(who: Requester, tenant_id: UUID) -> Requester:
     """The requester, kept from another tenant's bucket that has just taken a name."""
     return replace(who, confined_to=who.confined_to or tenant_id, found=None)
@@ -92,7 +114,15 @@ async def list_dynamic(store: Store, who: Requester, tenant_id: UUID, header: st
     """The objects that a dynamic manifest stands for now, if the requester may list them."""
     container, prefix = swift_headers.dynamic_source(header)
     name = await bucket_of(store, tenant_id, container)
-    _, bucket = await authorize_listing(store, within(who, tenant_id), "ListObjects", name, prefix)
+    reader = within(who, tenant_id)
+    try:
+        _, bucket = await authorize_listing(store, reader, "ListObjects", name, prefix)
+    except NoSuchBucket:
+        await raise_if_held_elsewhere(store, name)
+        raise
+    if bucket.role in COPIES:
+        # Even a standby may get the manifest before its segments, whose number is not recorded.
+        raise incomplete_here()
     query = ListQuery(prefix=prefix, limit=MAX_DYNAMIC_SEGMENTS + 1)
     rows = await containers.list_objects(store, bucket.id, query)
     if len(rows) > MAX_DYNAMIC_SEGMENTS:

@@ -127,6 +127,11 @@ class Readable:
         """`InvalidObjectState` if the version is archived."""
         reading.require_readable(self._found)
 
+    async def require_segments(self, store: Store, part: ByteRange) -> None:
+        """Raise if a large object lacks a segment. For those who respond before they `open`."""
+        if self.large is not None:
+            await self.large.check(store, part)
+
     async def count_read(self, store: Store) -> None:
         """Count this request as an access for INTELLIGENT_TIERING."""
         await store.reads.record(self.bucket, self.stored)

@@ -27,6 +27,7 @@ async def start(
     )
     readable.require_restored()
     await readable.require_key(store)
+    await readable.require_segments(store, ByteRange(0, readable.version.size))
     reader = _VersionReader(store, readable)
     query = RunningQuery(store.select_workers, readable.caller_tenant_id, request, reader)
     await query.begin()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
 import msgspec
@@ -52,6 +54,9 @@ async def get(request: Request, store: Store) -> Response:
     size = readable.version.size
     if len(parts) > 1 and request.method == "GET":
         readable.require_restored()
+        with _denied_segment_as_conflict(request, readable):
+            for one in parts:
+                await readable.require_segments(store, one)
         return ranges.multipart(store, readable, parts, headers)
     part = parts[0] if len(parts) == 1 else None
     if part is not None:
@@ -59,13 +64,19 @@ async def get(request: Request, store: Store) -> Response:
     status, length = (200, size) if part is None else (206, len(part))
     if request.method == "HEAD":
         return Response(status, headers, length=length)
-    try:
+    with _denied_segment_as_conflict(request, readable):
         reading = await readable.open(store, part)
+    return Response(status, headers, reading if reading.whole is None else reading.whole, length)
+
+
+@contextmanager
+def _denied_segment_as_conflict(request: Request, readable: Readable) -> Iterator[None]:
+    try:
+        yield
     except AccessDenied:
         if STATIC in readable.stored.headers and not request.is_temp_url:
             raise SegmentUnavailable("A segment may not be read.") from None
         raise
-    return Response(status, headers, reading if reading.whole is None else reading.whole, length)
 
 
 async def find(request: Request, store: Store, who: Requester, bucket: str, key: str) -> Readable:

@@ -95,8 +95,11 @@ def test_a_manifest_gives_no_right_to_its_segments(site, api, versioned, segment
     site.swift("GET", temp_url(api, "GET", f"/{versioned}/big", "secret"), expect=401)
 
     deny(api, segments, "s3:GetObject", "big/1")
-    for response in (api.s3("GET", f"/{versioned}/big"), api.swift("GET", f"/{versioned}/big")):
-        assert (response.body, response.is_complete) == (CONTENT[:12], False)
+    responses = (api.s3("GET", f"/{versioned}/big"), api.swift("GET", f"/{versioned}/big"))
+    if kind == "static":
+        assert [one.status for one in responses] == [403, 409]
+    else:
+        assert [(one.body, one.is_complete) for one in responses] == [(CONTENT[:12], False)] * 2
 
 
 def test_a_changed_or_missing_segment_is_an_error(api, bucket, segments):

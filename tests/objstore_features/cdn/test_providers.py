@@ -9,6 +9,7 @@ from django.core.management import call_command
 from objstore_core.base import config
 from objstore_core.jobs.step import NotYet
 from objstore_features.cdn.models import Purge
+from tests.objstore_api.swift.steps import put_manifest, put_segments
 from tests.objstore_features.cdn import providers
 from tests.objstore_features.cdn.support import (
     DOMAIN,
@@ -216,7 +217,7 @@ def command(*arguments):
 
 
 @only_cloudfront
-def test_cloudfront_is_given_no_leave_to_serve_stale_objects_or_errors(provider, s3, bucket, fill):
+def test_cloudfront_is_told_not_to_serve_stale_objects(provider, s3, bucket, fill):
     control = "max-age=5, Stale-If-Error=600"
     s3.put_object(Bucket=bucket, Key="k", ACL="public-read", CacheControl=control)
     assert fill("/k")["cache-control"] == "max-age=5, s-maxage=5, stale-if-error=0"
@@ -304,3 +305,19 @@ def test_turning_tags_on_purges_untagged_copies_once_it_is_deployed(provider, op
     assert provider.purged == ["/*"]
     command("set", "cdn", "--port", "8443")
     assert operator.patch("cdns/cdn", {"port": 0}, expect=200).json()["purge_by_tag"] is True
+
+
+@only_cloudfront
+@pytest.mark.parametrize("is_website", [False, True])
+def test_a_large_object_without_a_segment_is_refused(provider, api, s3, bucket, fill, is_website):
+    publish(s3, bucket)
+    put_segments(api, bucket)
+    put_manifest(api, "static", f"/{bucket}/k", bucket)
+    if is_website:
+        site = {"IndexDocument": {"Suffix": "index.html"}}
+        s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=site)
+    assert fill("/k").status == 200
+    s3.put_object(Bucket=bucket, Key="big/1", Body=b"changed")
+    assert fill("/k").status == 409
+    s3.delete_object(Bucket=bucket, Key="big/1")
+    assert fill("/k").status == 403  # a visitor who may not list is not told that it is missing

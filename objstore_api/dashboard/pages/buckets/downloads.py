@@ -28,6 +28,7 @@ from objstore_core.base.errors import (
     InvalidRequest,
     KMSDisabledException,
     NoSuchKey,
+    SegmentUnavailable,
 )
 from objstore_core.base.io import bridge
 from objstore_core.base.names import check_key
@@ -35,7 +36,14 @@ from objstore_core.base.names import check_key
 MAX_ZIP_OBJECTS = 50_000
 BINARY = "application/octet-stream"
 MEDIA = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|svg\+xml)|(audio|video)/[a-z0-9-]+")
-_SKIPPED = (AccessDenied, InvalidObjectState, InvalidRequest, KMSDisabledException, NoSuchKey)
+_SKIPPED = (
+    AccessDenied,
+    InvalidObjectState,
+    InvalidRequest,
+    KMSDisabledException,
+    NoSuchKey,
+    SegmentUnavailable,
+)
 _ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 _UNSAFE = re.compile(r"[\x00-\x1f\x7f\\:]|^[. ]*\Z")
 
