@@ -90,8 +90,11 @@ class LargeObject:
             batch = [(segment, wanted) for segment, wanted in pending[:_AT_ONCE] if segment.name]
             del pending[:_AT_ONCE]
             remaining -= len(batch)
-            found = await asyncio.gather(*(self._finder.find(store, one) for one, _ in batch))
+            lookups = (self._finder.find(store, segment) for segment, _ in batch)
+            found = await asyncio.gather(*lookups, return_exceptions=True)
             for (segment, wanted), one in zip(batch, found, strict=True):
+                if isinstance(one, BaseException):
+                    raise one  # that of the first segment, whichever look-up failed first
                 reading.require_readable(one.found)
                 if segment.sub_slo and len(pending) < remaining:
                     pending += _overlapping(await load(store, one.found), wanted)
