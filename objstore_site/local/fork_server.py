@@ -189,7 +189,10 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
 
     def tell_deaths(signum: int, frame: FrameType | None) -> None:
         for pid in list(news):
-            ended, status = os.waitpid(pid, os.WNOHANG)
+            try:
+                ended, status = os.waitpid(pid, os.WNOHANG)
+            except ChildProcessError:  # another signal has interrupted this handler
+                continue
             if ended:
                 with news.pop(pid) as line, suppress(OSError):
                     line.send(str(os.waitstatus_to_exitcode(status)).encode())
