@@ -243,6 +243,8 @@ def put_document(bucket_id: UUID, kind: str, body: str, *, actor: str = "") -> N
     with locked(bucket_id) as bucket:
         for segments in _with_copied_encryption(bucket, kind):
             put_document(segments.id, kind, body, actor=actor)
+        if (namespace := directory.joined()) is not None:
+            namespace.document_changing(bucket, kind)
         BucketDocument.objects.update_or_create(
             bucket=bucket, kind=kind, defaults={"body": body, "changed": Now()}
         )
@@ -266,6 +268,8 @@ def delete_document(bucket_id: UUID, kind: str, *, actor: str = "") -> None:
     with locked(bucket_id) as bucket:
         for segments in _with_copied_encryption(bucket, kind):
             delete_document(segments.id, kind, actor=actor)
+        if (namespace := directory.joined()) is not None:
+            namespace.document_changing(bucket, kind)
         number, _ = BucketDocument.objects.filter(bucket=bucket, kind=kind).delete()
         lifts_default = kind == PublicAccessBlock.KIND and bucket.legacy_acls
         if lifts_default:
@@ -313,6 +317,8 @@ def locked(bucket_id: UUID, *, in_any_role: bool = False) -> Iterator[Bucket]:
             raise NoSuchBucket()
         if not in_any_role and bucket.documents.filter(kind=directory.ROLE).exists():
             raise directory.unavailable(bucket.name)
+        if not in_any_role:
+            directory.require_lease(bucket)
         yield bucket
 
 
@@ -370,6 +376,11 @@ def _existing(
         raise BucketAlreadyExists(bucket_name=name)
     if view.role == directory.STANDBY:
         raise BucketAlreadyOwnedByYou(f"Your bucket {name} is in another cell.", bucket_name=name)
+    if view.role == directory.ORPHANED:
+        raise InvalidBucketState(
+            f"This cell has a closed bucket {name}, which an operator must resolve first.",
+            bucket_name=name,
+        )
     if view.role in directory.COPIES:
         raise directory.unavailable(name)
     same = all(getattr(view, setting) == wanted for setting, wanted in settings.items()) and all(

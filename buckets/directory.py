@@ -24,7 +24,9 @@ FORMER = "former"
 DIVERGED = "diverged"
 # Another cell holds the name. This happens only after a directory was lost.
 CONFLICT = "conflict"
-COPIES = frozenset({INCOMING, STANDBY, FORMER, DIVERGED, CONFLICT})
+# It was deleted or has moved away, and came back with a cell that returned or went back in time.
+ORPHANED = "orphaned"
+COPIES = frozenset({INCOMING, STANDBY, FORMER, DIVERGED, CONFLICT, ORPHANED})
 
 # In SQL, the condition of `at_home` for the bucket `b`.
 IS_AT_HOME = f"""NOT EXISTS (SELECT FROM bucket_document r
@@ -39,6 +41,8 @@ class Directory(Protocol):
     def bucket_deleting(self, bucket: Bucket) -> None: ...
 
     def versioning_suspending(self, bucket: Bucket) -> None: ...
+
+    def document_changing(self, bucket: Bucket, kind: str) -> None: ...
 
 
 def joined() -> Directory | None:
@@ -66,3 +70,16 @@ def at_home() -> QuerySet[Bucket]:
 
 def unavailable(name: str) -> ServiceUnavailable:
     return ServiceUnavailable(f"The bucket {name} is moving to another cell. Try again shortly.")
+
+
+def without_lease() -> ServiceUnavailable:
+    return ServiceUnavailable(
+        "This cell is cut off from the others, and the bucket may fail over to its standby. Try"
+        " again shortly."
+    )
+
+
+def require_lease(bucket: Bucket) -> None:
+    """Commits of objects make the same check in SQL."""
+    if bucket.needs_lease and not statements.one("SELECT namespace_may_write(%s)", bucket.id):
+        raise without_lease()

@@ -89,6 +89,9 @@ class Bucket(models.Model):
     quota_bytes = models.BigIntegerField(null=True, blank=True)
     quota_objects = models.BigIntegerField(null=True, blank=True)
     rate_limit = models.IntegerField(null=True, blank=True, help_text="Requests per second.")
+    needs_lease = models.BooleanField(
+        null=True, editable=False, help_text="Its standby may take over without an operator."
+    )
     revision = models.BigIntegerField(default=0, editable=False)
     created = models.DateTimeField(db_default=Now())
 

@@ -135,6 +135,23 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A move, a standby or a bucket's name needs an operator."}
 
+      - alert: ObjstoreCellFailedOver
+        expr: max(objstore_namespace_notices{kind="failover"}) > 0
+        labels: {severity: critical}
+        annotations: {summary: "Another cell lost its lease, and this one has acted on that."}
+
+      - alert: ObjstoreCellNotices
+        expr: max by (kind) (objstore_namespace_notices{kind!="failover"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "This cell has notices of the kind {{ $labels.kind }}."}
+
+      - alert: ObjstoreLeaseSiteDown
+        expr: max by (site) (objstore_namespace_lease_site_up) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "The lease service does not answer at {{ $labels.site }}."}
+
       - alert: ObjstoreReplicationLag
         expr: max by (bucket, destination) (objstore_replication_lag_seconds) > 900
         labels: {severity: warning}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from buckets import directory
 from objects.metadata.commits import Outcome, Row
 from objstore_core.base.errors import (
     AccessDenied,
@@ -39,6 +40,8 @@ def refusal(outcome: Outcome, row: Row) -> StoreError:
             return SegmentClosed()
         case "busy":
             return SlowDown()
+        case "no_lease":
+            return directory.without_lease()
         case quota if quota.startswith("quota "):
             return quota_exceeded(quota)
     raise AssertionError(outcome.outcome)

@@ -26,7 +26,8 @@ BEGIN
                AND o.revision = (decision ->> 'owner_revision')::bigint
                AND c.key_revision = (decision ->> 'key_revision')::bigint
                AND c.user_revision = (decision ->> 'user_revision')::bigint
-               AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint,
+               AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint
+               AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
                OR shares_quota(b.tenant_id, b.container_name) IS TRUE
@@ -37,7 +38,8 @@ BEGIN
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSIF decision ? 'bucket_revision' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
-               AND o.revision = (decision ->> 'owner_revision')::bigint,
+               AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
                OR shares_quota(b.tenant_id, b.container_name) IS TRUE
@@ -46,7 +48,8 @@ BEGIN
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
         -- Others learn of a bucket's role in a namespace from their look-up.
-        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role'),
+        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role')
+               AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
         FROM bucket b WHERE b.id = (decision ->> 'bucket')::uuid;
     END IF;
@@ -376,7 +379,8 @@ BEGIN
         IF free[i] = false OR holds[d] = false OR metered AND d = ANY (quota_busy) THEN
             result.outcome := 'busy';
         ELSIF holds[d] IS NULL THEN
-            result.outcome := 'moved';
+            result.outcome := CASE WHEN namespace_may_write((decisions -> d - 1 ->> 'bucket')::uuid)
+                                   THEN 'moved' ELSE 'no_lease' END;
         ELSIF refused <> '{}' AND EXISTS (
             SELECT FROM jsonb_array_elements(body -> 'extents') e WHERE e ->> 0 = ANY (refused)
         ) THEN

@@ -83,6 +83,8 @@ def as_store_error(error: Exception) -> errors.StoreError:
         return errors.NoSuchEntity()
     if isinstance(error, DataError | SuspiciousOperation | MultiPartParserError):
         return errors.InvalidArgument("The request contains an invalid value.")
+    if (cause := getattr(error.__cause__, "diag", None)) and cause.constraint_name == "namespace":
+        return errors.CellUnavailable(cause.message_primary)
     if isinstance(error, OperationalError | InterfaceError):
         return errors.ServiceUnavailable("The database is unreachable or the query timed out.")
     return errors.InternalError()

@@ -5,15 +5,19 @@ from django.contrib import admin
 from buckets.models import NamespaceEntry
 from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
 from objstore_features.namespace.models import (
+    AutoFailover,
     Cell,
     CellStatus,
     Holding,
     JoinToken,
+    Lease,
     LogEntry,
     Mirror,
     Namespace,
+    Notice,
     PendingItem,
     SyncState,
+    Tombstone,
 )
 
 
@@ -74,3 +78,26 @@ class HoldingAdmin(ReadOnlyAdmin):
 class PendingItemAdmin(ReadOnlyAdmin):
     list_display = ("mirror", "kind", "key", "size", "since", "last_error")
     ordering = ("id",)
+
+
+@admin.register(Tombstone)
+class TombstoneAdmin(ReadOnlyAdmin):
+    list_display = ("id", "bucket_id", "is_expiry", "created")
+    ordering = ("-created",)
+
+
+@admin.register(Notice)
+class NoticeAdmin(ReadOnlyAdmin):
+    list_display = ("created", "kind", "subject", "text")
+    ordering = ("-created",)
+
+
+@admin.register(AutoFailover)
+class AutoFailoverAdmin(ReadOnlyAdmin):
+    fields = list_display = ("id", "members", "max_lag_s", "is_armed")
+
+
+@admin.register(Lease)
+class LeaseAdmin(ReadOnlyAdmin):
+    list_display = ("__str__", "valid_until", "promised_until", "fenced_at", "safe_at")
+    ordering = ("peer",)

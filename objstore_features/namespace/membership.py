@@ -20,6 +20,9 @@ from objstore_core.django_helpers.sealed_columns import SealedColumn, columns_of
 SNAPSHOT = """
 SELECT json_build_object(
     'id', n.id, 'secret', encode(n.secret, 'hex'), 'cell', n.cell, 'directory', n.directory,
+    'other_secret', encode(n.other_secret, 'hex'), 'is_rejoining', coalesce(s.is_rejoining, false),
+    'lease_service', coalesce((SELECT id::text FROM namespace_failover), ''),
+    'is_armed', EXISTS (SELECT FROM namespace_failover WHERE is_armed),
     'term', n.term, 'version', coalesce(s.origin || '/' || s.position, ''),
     'silent_s', coalesce(extract(epoch FROM now() - s.synced), 0),
     'cells', (SELECT coalesce(json_agg(c), '[]') FROM namespace_cell c))::text
@@ -49,6 +52,17 @@ class Membership:
     cells: Mapping[str, CellView]
     # The directory has been silent for longer than the setting allows.
     is_isolated: bool
+    other_secret: bytes | None = field(default=None, repr=False)
+    # It has gone back in time, and has not yet learned what happened since.
+    is_rejoining: bool = False
+    # The id of `AutoFailover`, and whether it acts yet.
+    lease_service: str = ""
+    is_armed: bool = False
+
+    @property
+    def secrets(self) -> tuple[bytes, ...]:
+        """All that it accepts from other cells."""
+        return (self.secret, self.other_secret) if self.other_secret else (self.secret,)
 
     @property
     def is_directory(self) -> bool:
@@ -87,6 +101,8 @@ def parse(snapshot: str | None) -> Membership | None:
         for row in found.pop("cells")
     }
     secret = _opened(found.pop("secret"), found["id"])
+    if other := found["other_secret"]:
+        found["other_secret"] = _opened(other, found["id"], "other_secret")
     limit_s = config().namespace.max_isolation_s
     is_isolated = found["cell"] != found["directory"] and 0 < limit_s < found["silent_s"]
     return Membership(secret=secret, cells=cells, is_isolated=is_isolated, **found)
@@ -117,20 +133,20 @@ def publish(here: Membership | None) -> None:
     namespace.shared = namespace.Shared(regions, here.key("presigned URLs"), here.is_isolated)
     # Django signs messages and checks sessions with this key, also those of another cell's users.
     if (shared_key := here.key("console").hex()) != settings.SECRET_KEY:
-        settings.SECRET_KEY_FALLBACKS = [settings.SECRET_KEY]
+        # The store's own key stays valid. That of a secret which was rotated does not.
+        settings.SECRET_KEY_FALLBACKS = settings.SECRET_KEY_FALLBACKS or [settings.SECRET_KEY]
         settings.SECRET_KEY = shared_key
 
 
-def seal(secret: bytes, namespace_id: object) -> bytes:
-    return _secret_column().seal(secret, namespace_id)
+def seal(secret: bytes, namespace_id: object, column: str = "secret") -> bytes:
+    return _secret_column(column).seal(secret, namespace_id)
 
 
 @lru_cache(maxsize=4)
-def _opened(sealed_hex: str, namespace_id: str) -> bytes:
-    return _secret_column().open(bytes.fromhex(sealed_hex), namespace_id)
+def _opened(sealed_hex: str, namespace_id: str, column: str = "secret") -> bytes:
+    return _secret_column(column).open(bytes.fromhex(sealed_hex), namespace_id)
 
 
-def _secret_column() -> SealedColumn:
+def _secret_column(name: str) -> SealedColumn:
     """By its table, so that this module can be imported before Django's models."""
-    (column,) = columns_of_table("namespace")
-    return column
+    return next(one for one in columns_of_table("namespace") if one.column == name)

@@ -19,6 +19,8 @@ class Namespace(models.Model):
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     secret = sealed(models.BinaryField(editable=False), "namespace:{}")
+    # During a rotation: the next secret, and then the former one. It is accepted, but not used.
+    other_secret = sealed(models.BinaryField(null=True, editable=False), "namespace-other:{}")
     cell = models.TextField(help_text="This cell's name.")
     directory = models.TextField(help_text="The cell that holds the directory.")
     term = models.BigIntegerField(default=1, help_text="Raised by each promotion.")
@@ -40,6 +42,16 @@ class SyncState(models.Model):
     position = models.BigIntegerField(default=0)
     pruned = models.BigIntegerField(default=0, help_text="The log starts after this position.")
     synced = models.DateTimeField(db_default=Now())
+    base = models.JSONField(
+        null=True, help_text="Term and position of the copy it was promoted on."
+    )
+    is_rejoining = models.BooleanField(db_default=False, help_text="It has gone back in time.")
+    forked_at = models.BigIntegerField(null=True, help_text="Later positions were issued twice.")
+    checked = models.TextField(
+        db_default="", help_text="The history that other cells were asked in."
+    )
+    accepted = models.JSONField(null=True, help_text="Lost histories that it has acted on.")
+    lease_report = models.JSONField(null=True, help_text="The last test of the lease service.")
 
     class Meta:
         db_table = "namespace_state"
@@ -54,6 +66,7 @@ class LogEntry(models.Model):
     position = models.BigIntegerField(primary_key=True)
     table_name = models.TextField()
     row_key = models.TextField()
+    is_insert = models.BooleanField(db_default=False)
     at = models.DateTimeField(db_default=Now())
 
     class Meta:
@@ -67,6 +80,7 @@ class JoinToken(models.Model):
     digest = models.TextField(primary_key=True)
     expires_at = models.DateTimeField()
     cell = models.TextField(default="", help_text="Who has used it, and may repeat that.")
+    is_for_member = models.BooleanField(db_default=False, help_text="That cell lacks the secret.")
 
     class Meta:
         db_table = "namespace_token"
@@ -120,6 +134,13 @@ class Holding(models.Model):
     home_standby = models.TextField(default="", help_text="The standby that this home has.")
     ticket = models.UUIDField(null=True, help_text="The only run of a mirror that may write.")
     dormant = models.JSONField(default=dict, help_text="Settings that only a home may act on.")
+    went_back = models.BooleanField(db_default=False, help_text="It may lack what it was sent.")
+    lacks = models.TextField(db_default="", help_text="Why it would not behave like its home.")
+    leased = models.TextField(db_default="", help_text="The lease service that its home obeys.")
+    sent_settings = models.JSONField(null=True, help_text="Digests of what its standby has.")
+    home_settings = models.JSONField(null=True, help_text="When its home's settings last changed.")
+    replication_deletes = models.JSONField(null=True, help_text="That its home had not sent yet.")
+    unlisted_since = models.DateTimeField(null=True, help_text="The directory lacks the bucket.")
 
     class Meta:
         db_table = "namespace_holding"
@@ -163,6 +184,13 @@ class Mirror(models.Model):
     peer_incarnation = models.TextField(default="", help_text="Of the other cell's database.")
     sent = models.BigIntegerField(default=0, help_text="Versions and uploads.")
     last_error = models.TextField(blank=True, default="")
+    went_back = models.BooleanField(db_default=False, help_text="The other copy may be newer.")
+    behind_since = models.DateTimeField(null=True, help_text="Until a comparison has finished.")
+    fenced_until = models.DateTimeField(null=True, help_text="When a move accepts writes again.")
+    access_sent = models.DateTimeField(null=True, help_text="When access times were last sent.")
+    uses = models.JSONField(null=True, help_text="The versions' KMS keys and segment containers.")
+    ignores_ties = models.BooleanField(db_default=False)
+    leased = models.TextField(db_default="", help_text="The lease service of its other copy.")
     created = models.DateTimeField(db_default=Now())
 
     class Meta:
@@ -198,6 +226,7 @@ class PendingItem(models.Model):
         indexes = [
             models.Index(fields=["mirror", "id"], name="namespace_pending_order"),
             models.Index(fields=["mirror", "key"], name="namespace_pending_key"),
+            models.Index(fields=["mirror", "since"], name="namespace_pending_since"),
             models.Index(
                 fields=["mirror"], condition=~Q(last_error=""), name="namespace_pending_failed"
             ),
@@ -205,3 +234,86 @@ class PendingItem(models.Model):
 
     def __str__(self) -> str:
         return self.key
+
+
+class Tombstone(models.Model):
+    """A version that was deleted from a bucket with other copies, or such a bucket itself."""
+
+    id = models.UUIDField(primary_key=True, help_text="A digest of bucket, key and version id.")
+    bucket_id = models.UUIDField()
+    is_expiry = models.BooleanField(db_default=False, help_text="A job of this cell deleted it.")
+    lock_until = models.DateTimeField(null=True)
+    hold_changed_at = models.DateTimeField(null=True)
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "namespace_tombstone"
+        indexes = [
+            models.Index(fields=["bucket_id", "id"], name="namespace_tombstone_bucket"),
+            models.Index(fields=["created"], name="namespace_tombstone_created"),
+        ]
+
+    def __str__(self) -> str:
+        return self.id.hex
+
+
+class Notice(models.Model):
+    """Something that happened without an operator. Status shows it until it is dismissed."""
+
+    class Kind(models.TextChoices):
+        CONFLICT = "conflict"
+        FAILOVER = "failover"
+        # These last as long as their cause.
+        LOST = "lost"
+        TAKING_BACK = "taking_back"
+        SECRET = "secret"
+
+    id = models.UUIDField(primary_key=True, help_text="A digest, so that a repeat adds nothing.")
+    kind = models.TextField(choices=Kind.choices)
+    subject = models.TextField(help_text="A bucket or a cell.")
+    text = models.TextField()
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "namespace_notice"
+        indexes = [models.Index(fields=["kind", "subject"], name="namespace_notice_subject")]
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.subject}"
+
+
+class AutoFailover(models.Model):
+    """One row while automatic failover is on. Only the directory changes it."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, help_text="Names the lease service.")
+    secret = sealed(models.BinaryField(editable=False), "namespace-leases:{}")
+    members = models.JSONField(help_text="The HOST:PORT of each of the three sites, by name.")
+    max_lag_s = models.IntegerField(help_text="A standby that is further behind is not promoted.")
+    is_armed = models.BooleanField(default=False, help_text="Every site has been seen to work.")
+
+    class Meta:
+        db_table = "namespace_failover"
+        verbose_name = verbose_name_plural = "automatic failover"
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
+class Lease(models.Model):
+    """What this cell and another one may assume of each other under automatic failover."""
+
+    # In place of a peer: this cell's right to act as the directory.
+    DIRECTORY = ""
+
+    peer = models.TextField(primary_key=True)
+    valid_until = models.DateTimeField(null=True, help_text="The peer takes nothing over before.")
+    promised_until = models.DateTimeField(null=True, help_text="Nor does this cell from the peer.")
+    asked_at = models.DateTimeField(null=True, help_text="When the peer last asked for a promise.")
+    fenced_at = models.DateTimeField(null=True, help_text="Since then it refuses the peer a lease.")
+    safe_at = models.DateTimeField(null=True, help_text="When the fenced peer has stopped writing.")
+
+    class Meta:
+        db_table = "namespace_lease"
+
+    def __str__(self) -> str:
+        return self.peer or "the directory"

@@ -7,22 +7,19 @@ from __future__ import annotations
 
 from typing import Any
 
-from django.db import transaction
-
 from buckets import directory
 from buckets.models import ENABLED, Bucket, NamespaceEntry
 from objstore_core.base.errors import (
-    BucketAlreadyExists,
     InvalidArgument,
     InvalidBucketState,
     NoSuchBucket,
+    OperationNotImplemented,
     StoreError,
 )
-from objstore_core.base.names import check_bucket_name
 from objstore_core.tenants import audit
-from objstore_features.cdn.models import Attachment
-from objstore_features.namespace import membership, reconcile
-from objstore_features.namespace.directory import claims, names
+from objstore_features.namespace import membership, reconcile, resolving
+from objstore_features.namespace.directory import names
+from objstore_features.namespace.failover import plan
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import copies, mirrors, roles, settings, ties
 from objstore_features.namespace.models import Mirror
@@ -31,14 +28,15 @@ from objstore_features.namespace.transport.calls import operation
 
 Purpose, State = Mirror.Purpose, Mirror.State
 
+_FAILOVER_S = 600.0
+
 
 @operation
 def move_bucket(name: str, to: str, actor: str, ignore_ties: bool = False) -> None:
     """Queue the move. If `to` is the bucket's standby, the two cells exchange their roles."""
     here, bucket = _at_home(name)
     _require_other_cell(here, bucket, to)
-    if Attachment.objects.filter(bucket_id=bucket.id).exists():
-        raise InvalidBucketState(f"A CDN belongs to one cell. Detach {name} from its CDN first.")
+    ties.require_copyable(bucket, to)
     if not ignore_ties and (found := ties.of(bucket, to)):
         raise InvalidBucketState(
             f"Moving {name} would interrupt this: {'; '.join(found)}. To move it anyway, ignore"
@@ -73,14 +71,22 @@ def cancel_move(name: str, actor: str) -> None:
         audit.record(actor, "bucket.move.cancel", name, tenant_id=bucket.tenant_id)
 
 
-def set_standby(name: str, cell: str | None, actor: str) -> None:
+def set_standby(name: str, cell: str | None, actor: str, ignore_ties: bool = False) -> None:
     """None removes the standby and its copy."""
     here, bucket = _at_home(name)
     present = mirrors.standby_of(bucket.id)
     if (present and present.cell) == cell:
+        if present is not None and ignore_ties:
+            Mirror.objects.filter(pk=present.pk).update(ignores_ties=True)
         return
     if cell is not None:
         _require_other_cell(here, bucket, cell)
+        ties.require_copyable(bucket, cell)
+        if not ignore_ties and (found := ties.of_standby(bucket, cell)):
+            raise InvalidBucketState(
+                f"A failover of {name} would interrupt this: {'; '.join(found)}. Give the other"
+                f" buckets a standby in {cell} first, or ignore the ties."
+            )
     with roles.locked(bucket.id) as (bucket, role):
         own = Mirror.objects.filter(bucket_id=bucket.id)
         if role != roles.HOME or own.filter(purpose__in=(Purpose.MOVE, Purpose.WATCH)).exists():
@@ -89,17 +95,38 @@ def set_standby(name: str, cell: str | None, actor: str) -> None:
             raise InvalidBucketState(f"A standby needs versioning. Enable it on {name} first.")
         if cell is not None:
             _require_not_dropping(bucket, cell)
-            mirrors.start(bucket, cell, Purpose.STANDBY)
+            mirrors.start(bucket, cell, Purpose.STANDBY, ignores_ties=ignore_ties)
         for former in own.filter(purpose=Purpose.STANDBY).exclude(cell=cell or ""):
             mirrors.drop_other_copy(former)
         audit.record(actor, "bucket.standby", name, tenant_id=bucket.tenant_id, cell=cell)
 
 
-def fail_over(cell: str, actor: str) -> dict[str, Any]:
+def fail_over(
+    cell: str,
+    actor: str,
+    *,
+    buckets: list[str] | None = None,
+    include_incomplete: bool = False,
+    dry_run: bool = False,
+) -> dict[str, Any]:
+    """Buckets whose other copy is incomplete are named, and stay unless they are included."""
     here = membership.require()
-    outcome: dict[str, Any] = calls.call_directory(here, names.fail_over, cell=cell, actor=actor)
-    behind = calls.call_directory(here, reconcile.announce_homes, timeout_s=600, names=None)
-    return outcome | {"cells_behind": behind}
+    options = {"buckets": buckets, "include_incomplete": include_incomplete, "dry_run": dry_run}
+    try:
+        outcome = calls.call_directory(
+            here, plan.fail_over_buckets, _FAILOVER_S, cell=cell, actor=actor, **options
+        )
+    except OperationNotImplemented:  # the directory still runs 0.3.0
+        if buckets:
+            raise
+        outcome = {"buckets": 0, "without_standby": 0, "examples": []}
+        if not dry_run:
+            outcome = calls.call_directory(here, names.fail_over, cell=cell, actor=actor)
+        outcome |= {"incomplete": [], "max_lag_s": None}
+    if dry_run:
+        return dict(outcome, cells_behind=[])
+    behind = calls.call_directory(here, reconcile.announce_homes, _FAILOVER_S, names=None)
+    return dict(outcome, cells_behind=behind)
 
 
 def fail_back(cell: str, actor: str) -> list[dict[str, str]]:
@@ -120,27 +147,8 @@ def fail_back(cell: str, actor: str) -> list[dict[str, str]]:
 
 
 def rename_conflict(name: str, new_name: str, actor: str) -> None:
-    """Open a closed bucket under a name of its own.
-
-    Another cell holds its name, or its new home was deleted before it could be merged.
-    """
-    check_bucket_name(new_name)
-    if (found := Bucket.objects.filter(name=name).first()) is None:
-        raise NoSuchBucket(f"This cell has no bucket {name}.")
-    with transaction.atomic(), roles.locked(found.id) as (bucket, role):
-        is_deleted = not NamespaceEntry.objects.filter(id=bucket.id).exists()
-        if role == directory.DIVERGED and is_deleted:
-            Mirror.objects.filter(bucket_id=bucket.id, purpose=Purpose.MERGE).delete()
-        elif role != directory.CONFLICT:
-            raise InvalidBucketState(f"The name {name} is not in conflict.")
-        if Bucket.objects.filter(name=new_name).exists():
-            raise BucketAlreadyExists(bucket_name=new_name)
-        bucket.name, bucket.container_name = new_name, None
-        bucket.save(update_fields=["name", "container_name"])
-        Mirror.objects.filter(bucket_id=bucket.id).update(bucket_name=new_name)
-        roles.set_role(bucket, roles.HOME)
-        claims.claim(bucket)
-        audit.record(actor, "bucket.rename", new_name, tenant_id=bucket.tenant_id, former=name)
+    """Open a closed bucket under a name of its own."""
+    resolving.rename(name, new_name, actor)
 
 
 def _at_home(name: str) -> tuple[Membership, Bucket]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
 from time import monotonic
@@ -21,7 +21,7 @@ from buckets.values import BucketView
 from objects.store import Store
 from objstore_core.base import namespace
 from objstore_core.base.db.pools import MISC
-from objstore_core.base.errors import CellUnavailable, StoreError
+from objstore_core.base.errors import CellUnavailable, ServiceUnavailable, StoreError
 from objstore_core.base.names import is_bucket_name
 from objstore_features.namespace import membership
 from objstore_features.namespace.directory import placement
@@ -31,6 +31,7 @@ from objstore_features.namespace.membership import Membership
 sees_copies: ContextVar[bool] = ContextVar("sees_copies", default=False)
 
 _ENTRY = "SELECT cell, standby FROM namespace_bucket WHERE name = %s"
+_IS_LOST = "SELECT 1 FROM namespace_notice WHERE kind = 'lost' AND subject = %s"
 # As S3's subresources, REST's resources and the dashboard's pages call them.
 _DORMANT = frozenset(
     {"lifecycle", "notification", "notifications", "replication", "logging", "inventory",
@@ -68,7 +69,9 @@ class Router:
         membership.publish(membership.parse(row[0] if row else None))
         self.follow(membership.current)
 
-    async def keep_fresh(self, *, marks_home: bool = False) -> None:
+    async def keep_fresh(
+        self, *, marks_home: bool = False, then: Callable[[], None] = lambda: None
+    ) -> None:
         """With `marks_home`, a file tells `objstore run` when to start the cell port."""
         while True:
             joined = membership.current is not None
@@ -79,6 +82,7 @@ class Router:
             await asyncio.sleep(namespace.POLL_S if joined else namespace.UNJOINED_POLL_S)
             with suppress(StoreError, psycopg.Error):  # requests report the database's outage
                 await self.refresh()
+                then()
 
     def follow(self, here: Membership | None) -> None:
         """Forget what may have changed since the last membership."""
@@ -135,7 +139,11 @@ class Router:
             return None
         if bucket is None:
             row = await self.store.lanes.fetch_one(MISC, _ENTRY, (name,))
-            if row is None or membership.current is None or row[0] == membership.current.cell:
+            if row is None or membership.current is None:
+                return None
+            if row[0] == membership.current.cell:
+                if await self.store.lanes.fetch_one(MISC, _IS_LOST, (name,)):
+                    raise ServiceUnavailable(f"The bucket {name} was lost, and needs an operator.")
                 return None
         if name in self.local:
             self._forget()

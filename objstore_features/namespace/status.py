@@ -3,21 +3,32 @@
 from __future__ import annotations
 
 from typing import Any
+from uuid import UUID
 
-from django.db.models import Count, Min, Q, QuerySet, Sum
+from django.db.models import Count, Q, QuerySet, Sum
+from django.db.models.functions import Now
 
-from buckets.directory import CONFLICT, ROLE
+from buckets.directory import ROLE
 from buckets.models import Bucket, BucketDocument, NamespaceEntry
 from objstore_core.base import clock
 from objstore_core.base.errors import NoSuchBucket
 from objstore_core.base.observability import metrics
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
-from objstore_features.namespace import membership
-from objstore_features.namespace.directory import placement
+from objstore_features.namespace import membership, notices, reconcile, resolving
+from objstore_features.namespace.directory import marks, placement
+from objstore_features.namespace.failover import service
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.mirror import settings
-from objstore_features.namespace.models import CellStatus, Holding, Mirror, PendingItem
+from objstore_features.namespace.mirror import lag, settings
+from objstore_features.namespace.models import (
+    CellStatus,
+    Holding,
+    Lease,
+    Mirror,
+    Notice,
+    PendingItem,
+    SyncState,
+)
 
 # One PostgreSQL ends near this many versions, so a cell is full then whatever its drives say.
 MAX_VERSIONS = 2_000_000_000
@@ -28,24 +39,27 @@ SELECT (SELECT coalesce(sum(size_bytes), 0)::float8 FROM drive WHERE state = 'ac
        (SELECT coalesce(sum(versions), 0)::bigint FROM usage),
        (SELECT coalesce(sum(bytes), 0)::bigint FROM usage), namespace_incarnation()
 """
-# Pending items are inserted in order, so each mirror's first is its oldest.
-_LAG = """
-SELECT coalesce(max(extract(epoch FROM now() - (
-    SELECT since FROM namespace_pending WHERE mirror_id = m.id ORDER BY id LIMIT 1)))::float8, 0)
-FROM namespace_mirror m WHERE purpose = 'standby'
-"""
+# A report names this many of the standbys that are furthest behind.
+_MAX_LAGS = 200
 
 
 def own_report() -> dict[str, Any]:
     """What this cell tells the directory every second."""
     size_bytes, free_bytes, versions, stored_bytes, incarnation = statements.rows(_OWN)[0]
+    lags, state = _standby_lags(), SyncState.objects.get()
     return {
         "fill": max(1 - free_bytes / size_bytes if size_bytes else 1.0, versions / MAX_VERSIONS),
         "versions": versions,
         "bytes": stored_bytes,
-        "standby_lag_s": round(statements.one(_LAG), 1),
+        "standby_lag_s": lags[0][1] if lags else 0.0,
+        "lags": {str(bucket_id): lag_s for bucket_id, lag_s in lags[:_MAX_LAGS] if lag_s},
+        "other_lag_s": lags[_MAX_LAGS][1] if len(lags) > _MAX_LAGS else 0.0,
         "failing_mirrors": Mirror.objects.exclude(last_error="").count(),
+        "has_notices": Notice.objects.exists() or resolving.closed_copies().exists(),
+        "is_rejoining": state.is_rejoining,
         "incarnation": incarnation,
+        "copy": {"origin": state.origin, "position": state.position},
+        "mark": marks.own(),
     }
 
 
@@ -58,6 +72,7 @@ def describe() -> dict[str, Any]:
         "term": here.term,
         "directory_silent_s": 0.0 if here.is_directory else round(here.silent_s, 1),
         "cells": cells(here),
+        "auto_failover": service.describe(),
         "problems": problems(here),
     }
 
@@ -97,16 +112,24 @@ def problems(here: Membership) -> list[str]:
             f"The directory in {here.directory} has not answered for {here.silent_s:.0f} s. This"
             f" cell {effect}."
         )
+    if here.is_directory and (reason := statements.one("SELECT namespace_paused()")):
+        found.append(reason)
+    elif here.is_rejoining:
+        found.append("This cell has gone back in time, and has not heard from the directory since.")
+    if here.other_secret:
+        found.append("A rotation is unfinished. Run `objstore namespace rotate-secret`.")
     statuses = {row.name: row for row in CellStatus.objects.all()}
     down = [name for name in sorted(here.cells) if _state(here, name, statuses.get(name)) == "down"]
     found += [f"The cell {name} does not report to the directory." for name in down]
     for mirror in Mirror.objects.exclude(last_error="").order_by("bucket_name")[:_MAX_LISTED]:
         found.append(f"The {mirror.purpose} of {mirror} is held up. {mirror.last_error}")
-    for name in _conflicts().values_list("bucket__name", flat=True)[:_MAX_LISTED]:
-        found.append(
-            f"Another cell holds the name {name}, so this cell's bucket is closed. Rename it with"
-            " `objstore namespace resolve`."
-        )
+    found += map(resolving.describe_closed, resolving.closed_copies()[:_MAX_LISTED])
+    found += _lease_problems(here) + notices.lines()
+    found += [
+        f"The cell {name} needs attention. Run `objstore namespace status` there."
+        for name, row in sorted(statuses.items())
+        if name != here.cell and row.report.get("has_notices")
+    ]
     for holding in _waiting()[:_MAX_LISTED]:
         bucket = Bucket.objects.get(pk=holding.pk)
         lacking = ", ".join(settings.missing(bucket.tenant_id, holding.dormant))
@@ -134,12 +157,12 @@ def of_bucket(name: str) -> dict[str, Any]:
     }
 
 
-def of_mirror(mirror: Mirror) -> dict[str, Any]:
+def of_mirror(mirror: Mirror, lags: dict[UUID, float] | None = None) -> dict[str, Any]:
+    lags = lag.of_mirrors(mirror.bucket_id) if lags is None else lags
     left = PendingItem.objects.filter(mirror=mirror).aggregate(
-        items=Count("id"), bytes=Sum("size", default=0), oldest=Min("since")
+        items=Count("id"), bytes=Sum("size", default=0)
     )
     is_sending = mirror.purpose not in (Mirror.Purpose.WATCH, Mirror.Purpose.DROP)
-    has_lag = is_sending and left["oldest"] is not None
     states = {Mirror.Purpose.WATCH.value: "verifying", Mirror.Purpose.DROP.value: "removing"}
     return {
         "bucket": mirror.bucket_name,
@@ -149,7 +172,7 @@ def of_mirror(mirror: Mirror) -> dict[str, Any]:
         "sent_items": mirror.sent,
         "pending_items": left["items"] if is_sending else 0,
         "pending_bytes": left["bytes"] if is_sending else 0,
-        "lag_s": round((clock.now() - left["oldest"]).total_seconds(), 1) if has_lag else 0.0,
+        "lag_s": lags.get(mirror.id, 0.0),
         "last_error": mirror.last_error,
     }
 
@@ -166,9 +189,49 @@ def measure() -> None:
     metrics.namespace_directory_silence.set(0.0 if here.is_directory else here.silent_s)
     report = own_report()
     metrics.namespace_standby_lag.set(report["standby_lag_s"])
-    metrics.namespace_stuck.set(
-        report["failing_mirrors"] + _conflicts().count() + _waiting().count()
+    lost = Notice.objects.filter(kind=Notice.Kind.LOST).count()
+    closed = resolving.closed_copies().count()
+    metrics.namespace_stuck.set(report["failing_mirrors"] + closed + lost + _waiting().count())
+    counts = dict(Notice.objects.values_list("kind").annotate(count=Count("*")).order_by())
+    metrics.namespace_notices.values = {(kind,): counts.get(kind, 0) for kind in Notice.Kind.values}
+    metrics.namespace_lease_site_up.values = {
+        (site["name"],): int(site["is_up"]) for site in service.describe()["sites"]
+    }
+
+
+def _standby_lags() -> list[tuple[UUID, float]]:
+    """Each bucket's id and lag, the longest first."""
+    standbys = Mirror.objects.filter(Q(purpose=Mirror.Purpose.STANDBY) | Q(keeps_copy=True))
+    buckets = dict(standbys.values_list("id", "bucket_id"))
+    lags = lag.of_mirrors() if buckets else {}
+    return sorted(((buckets[id_], lags.get(id_, 0.0)) for id_ in buckets), key=lambda one: -one[1])
+
+
+def _lease_problems(here: Membership) -> list[str]:
+    described = service.describe()
+    down = [site for site in described["sites"] if not site["is_up"]]
+    found = [
+        f"The lease service does not answer at {site['address']} ({site['name'].lstrip('_')})."
+        for site in down
+    ]
+    if described["state"] == "starting":
+        found.append("Automatic failover starts once all three sites and every cell have answered.")
+    elif len(down) > 1:
+        found.append("Nothing fails over by itself until two sites of the lease service answer.")
+    refused = Mirror.objects.exclude(leased="").exclude(
+        cell__in=Lease.objects.filter(valid_until__gt=Now()).values("peer")
     )
+    if count := refused.count():
+        found.append(
+            f"Without a lease, this cell refuses writes to {counted(count, 'bucket')}. If the other"
+            " sites are lost, run `objstore namespace set --auto-failover off`."
+        )
+    if here.is_armed and (count := reconcile.unopened(here).count()):
+        found.append(
+            f"This cell opens {counted(count, 'bucket')} once the former home has stopped writing."
+            " If the lease service is lost too, turn automatic failover off."
+        )
+    return found
 
 
 def _is_cut_off(here: Membership) -> bool:
@@ -180,10 +243,6 @@ def _state(here: Membership, name: str, seen: CellStatus | None) -> str:
         return {here.cell: "up", here.directory: "down"}.get(name, "unknown")
     is_recent = seen is not None and (clock.now() - seen.seen).total_seconds() < placement.SILENT_S
     return "up" if is_recent else "down"
-
-
-def _conflicts() -> QuerySet[BucketDocument]:
-    return BucketDocument.objects.filter(kind=ROLE, body=CONFLICT)
 
 
 def _waiting() -> QuerySet[Holding]:

@@ -12,17 +12,18 @@ from django.db.models import CharField, Exists, OuterRef, Q
 from django.db.models.functions import Cast, Now
 
 from buckets.models import NamespaceEntry
+from objects.models import AccessSummary
 from objstore_core.base import clock
-from objstore_core.base.errors import CellUnavailable
-from objstore_core.base.io import bridge
+from objstore_core.base.errors import CellUnavailable, StoreError
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import MIRROR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import FAILED, Job
-from objstore_features.namespace import locks, membership, reconcile, status
-from objstore_features.namespace.directory import feed, replica, tables, terms
+from objstore_features.namespace import locks, membership, reconcile, rejoin, resolving, status
+from objstore_features.namespace.directory import feed, promotion, replica, tables, terms
+from objstore_features.namespace.failover import leases
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.mirror import tracking
+from objstore_features.namespace.mirror import comparison, copies, tombstones, tracking
 from objstore_features.namespace.models import CellStatus, Mirror, PendingItem, SyncState
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
@@ -30,23 +31,20 @@ from objstore_features.namespace.transport.calls import operation
 # A standby is compared with its home this often, even if nothing suggests a difference.
 COMPARE_EVERY = timedelta(days=7)
 _SUSPICIOUS = timedelta(seconds=3)
-_TERMS_TIMEOUT_S = 5.0
+_SEND_READS_EVERY = timedelta(hours=6)
 
 
 def follow_directory(here: Membership) -> None:
     """Report to the directory and take its changes, or look for a newer term."""
+    is_checked = terms.check_history(here)
+    here = membership.require()
     if here.is_directory:
-        feed.record_report(here.cell, status.own_report())
-        SyncState.objects.update(origin=statements.one("SELECT namespace_origin()"), synced=Now())
-        heard = CellStatus.objects.filter(seen__gt=clock.now() - _SUSPICIOUS)
-        _exchange_terms(here, sorted(set(here.others) - set(heard.values_list("name", flat=True))))
-        return
-    try:
-        changed = replica.pull(status.own_report())
-    except CellUnavailable:
-        _exchange_terms(here, [cell for cell in here.others if cell != here.directory])
-    else:
-        reconcile.follow_homes(here, changed)
+        _lead(here)
+    elif is_checked:
+        try:
+            _pull(here, status.own_report())
+        except CellUnavailable:
+            terms.exchange_with(here, [cell for cell in here.others if cell != here.directory])
 
 
 def drive_mirrors(here: Membership) -> None:
@@ -72,11 +70,15 @@ def repair(here: Membership) -> None:
     reconcile.lift_expired_fences()
     reconcile.follow_homes(here)
     reconcile.resume_settings()
+    leases.follow_setting(here)
+    tombstones.prune()
     _recheck_standbys(here)
     if here.is_directory:
         feed.prune_log()
     with suppress(CellUnavailable):
         reconcile.settle_names(here)
+    resolving.find_losses(here)
+    _end_idle_watches(here)
 
 
 # Each kind of round, and the seconds between two.
@@ -101,15 +103,56 @@ def catch_up_with_directory(
     here = terms.adopt(term, directory)
     state = SyncState.objects.get()
     if here.directory == directory and (state.origin != origin or state.position < position):
-        reconcile.follow_homes(here, replica.pull())
+        _pull(here, None)
     return terms.exchange_terms(term, directory)
 
 
-def _exchange_terms(here: Membership, cells: list[str]) -> None:
-    name, known = terms.exchange_terms.__name__, terms.describe(here)
-    answers = bridge.run(calls.call_all(here, cells, name, timeout_s=_TERMS_TIMEOUT_S, **known))
-    for answer in answers.values():
-        terms.adopt(answer["term"], answer["directory"])
+@operation
+def catch_up_homes(term: int, directory: str, origin: str, position: int) -> bool:
+    """Whether this cell has closed every home that it has lost by that point of the directory."""
+    answer = catch_up_with_directory(term, directory, origin, position)
+    here = membership.require()
+    reconcile.follow_homes(here)
+    reconcile.settle_names(here)
+    is_current = answer["origin"] == origin and answer["position"] >= position
+    return is_current and not here.is_rejoining and reconcile.is_in_step(here)
+
+
+def _lead(here: Membership) -> None:
+    feed.record_report(here.cell, status.own_report())
+    SyncState.objects.update(origin=statements.one("SELECT namespace_origin()"), synced=Now())
+    heard = CellStatus.objects.filter(seen__gt=clock.now() - _SUSPICIOUS)
+    silent = set(here.others) - set(heard.values_list("name", flat=True))
+    answers = terms.exchange_with(here, here.others if here.is_rejoining else sorted(silent))
+    # Under automatic failover, a cell without a lease is lost, and is not waited for.
+    report = (SyncState.objects.get().lease_report or {}) if here.is_armed else {}
+    is_fresh = report.get("at", 0) > clock.timestamp() - leases.TTL_S
+    awaited = set(here.others) - set(report["without_lease"] if is_fresh else ())
+    if here.is_rejoining and awaited <= answers.keys():
+        promotion.promote("system", instead_of=here)
+        reconcile.follow_homes(membership.require())
+
+
+def _pull(here: Membership, report: dict[str, Any] | None) -> None:
+    with locks.held(replica.LOCK):
+        here = membership.require()
+        changed = replica.pull(report)
+        if here.is_rejoining and changed is None:
+            rejoin.finish()
+    now = membership.require()
+    reconcile.follow_homes(now, changed)
+    if (now.lease_service, now.is_armed) != (here.lease_service, here.is_armed):
+        leases.follow_setting(now)
+
+
+def _end_idle_watches(here: Membership) -> None:
+    """A cell that has gone back may wait for a former home that has finished long ago."""
+    for watch in Mirror.objects.filter(purpose=Mirror.Purpose.WATCH):
+        with suppress(StoreError):
+            if not calls.call(
+                here, watch.cell, copies.has_copy.__name__, bucket_id=watch.bucket_id
+            ):
+                copies.end_watching(str(watch.bucket_id), watch.cell)
 
 
 @transaction.atomic
@@ -121,7 +164,13 @@ def _recheck_standbys(here: Membership) -> None:
     idle = Mirror.objects.filter(
         purpose=Mirror.Purpose.STANDBY, state=Mirror.State.FOLLOWING, scan__isnull=True
     )
-    idle.filter(scanned__lt=clock.now() - COMPARE_EVERY).update(scan=tracking.FROM_THE_START)
+    is_due = Q(scanned__lt=clock.now() - COMPARE_EVERY) | Q(uses__isnull=True)
+    idle.filter(is_due).update(scan=tracking.FROM_THE_START)
+    # Reads leave no change in the feed.
+    tiered = idle.filter(bucket_id__in=AccessSummary.objects.values("pk"))
+    for mirror in tiered.filter(access_sent__lt=clock.now() - _SEND_READS_EVERY):
+        assert mirror.access_sent is not None
+        idle.filter(pk=mirror.pk).update(scan=comparison.reads_since(mirror.access_sent))
     for name, incarnation in CellStatus.objects.values_list("name", "report__incarnation"):
         changed = idle.filter(cell=name).exclude(peer_incarnation__startswith=f"{incarnation} ")
         changed.update(state=Mirror.State.COPYING)

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import ssl
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -60,6 +61,9 @@ _NOT_FORWARDED = (trust.HEADER, ENVELOPE_HEADER)
 class Application:
     """What `objstore_site.processes.gateway` runs in each worker. `open` comes first."""
 
+    # The context of the listening socket.
+    tls: ssl.SSLContext | None = None
+
     async def open(self, settings: Config) -> None:
         logs.set_up("cell", settings.logs.level)
         # The console's threads and blocking operations then use this loop's store.
@@ -78,13 +82,16 @@ class Application:
         self._console = Console(import_module("objstore_site.wsgi").application, settings)
         self._operations = Operations(self._store, settings)
         self._threads = ThreadPoolExecutor(len(upkeep.ROUNDS), "upkeep")
+        self._secret, self._lease_service = b"", ""
+        self._failover: asyncio.Task[None] | None = None
+        self._follow_membership()
         work = [
-            self._router.keep_fresh(),
+            self._router.keep_fresh(then=self._follow_membership),
             self._keep_writing_metrics(),
             self._s3.activity.run(self._save_activity),
             self._swift.activity.run(self._save_activity),
             self._console.history.run(),
-            *(self._repeat(one, every_s) for one, every_s in upkeep.ROUNDS.items()),
+            *(self._repeat(one, every_s, self._threads) for one, every_s in upkeep.ROUNDS.items()),
         ]
         self._tasks = [asyncio.create_task(one) for one in work]
 
@@ -113,6 +120,7 @@ class Application:
         await self._s3.write_health.wait_until_broken(self._store.lanes, self._s3.readiness)
 
     async def close(self) -> None:
+        self._tasks += [self._failover] if self._failover else []
         for task in self._tasks:
             task.cancel()
         await asyncio.wait(self._tasks)
@@ -198,11 +206,34 @@ class Application:
         await send({"type": "http.response.start", "status": 204, "headers": []})
         await send({"type": "http.response.body"})
 
-    async def _repeat(self, work: Callable[[Membership], None], every_s: float) -> None:
+    def _follow_membership(self) -> None:
+        """After a rotation of the secret, and when automatic failover is turned on or off."""
+        if (here := membership.current) is None:
+            return
+        if here.secret != self._secret and self.tls is not None:
+            trust.renew_certificate(self.tls, here)
+        self._secret, running = here.secret, self._failover
+        if running is not None and not running.done():
+            if here.lease_service != self._lease_service and not running.cancelling():
+                running.cancel()
+            return
+        if running is not None and not running.cancelled() and running.exception():
+            log.warning("Automatic failover stopped", exc_info=running.exception())
+        self._failover, self._lease_service = None, here.lease_service
+        if here.lease_service:
+            # By name: other namespaces need nothing of what it loads.
+            leases = import_module("objstore_site.cell.leases.running")
+            self._failover = asyncio.create_task(
+                leases.run(self._settings, here.cell, self._repeat)
+            )
+
+    async def _repeat(
+        self, work: Callable[[Membership], None], every_s: float, threads: ThreadPoolExecutor
+    ) -> None:
         reported = ""
         while True:
             try:
-                await in_thread(self._threads, partial(upkeep.run, work))
+                await in_thread(threads, partial(upkeep.run, work))
                 reported = ""
             except Exception as error:
                 if str(error) != reported:

@@ -40,8 +40,10 @@ _MODULES = (
     "objstore_features.namespace.commands",
     "objstore_features.namespace.directory.cells",
     "objstore_features.namespace.directory.promotion",
+    "objstore_features.namespace.failover.service",
     "objstore_features.namespace.locating",
     "objstore_features.namespace.mirror.receiver",
+    "objstore_features.namespace.mirror.settings_merge",
     "objstore_features.namespace.placing",
     "objstore_features.namespace.remote_objects",
     "objstore_features.namespace.upkeep",
@@ -51,7 +53,8 @@ _MODULES = (
 # These wait for no other cell. With threads of their own they never queue behind those that wait
 # for them, which could otherwise occupy all threads of two cells.
 _LEAVES = frozenset({"pull_changes", "read_names", "read_identities", "exchange_terms"})
-_CATCH_UP = "catch_up_with_directory"
+# Each of these has a thread of its own.
+_ALONE = ("catch_up_with_directory", "promise")
 _MAX_ARGUMENTS_BYTES = 256 << 20
 _MAX_JOIN_BYTES = 16 << 10
 _JSON = (b"content-type", b"application/json")
@@ -65,10 +68,10 @@ class Operations:
         self._store, self._watch = store, Watch(settings.s3.idle_timeout_s)
         self._threads = ThreadPoolExecutor(THREADS, "operations")
         self._leaves = ThreadPoolExecutor(2, "directory")
-        self._catching_up = ThreadPoolExecutor(1, "catch-up")
+        self._alone = {name: ThreadPoolExecutor(1, name) for name in _ALONE}
 
     def close(self) -> None:
-        for threads in (self._threads, self._leaves, self._catching_up):
+        for threads in (self._threads, self._leaves, *self._alone.values()):
             threads.shutdown(wait=False, cancel_futures=True)
 
     async def serve(self, scope: Scope, receive: Receive, send: Send, *, is_trusted: bool) -> None:
@@ -102,9 +105,7 @@ class Operations:
         if inspect.iscoroutinefunction(function):
             return await function(self._store, data, **arguments)
         threads = self._leaves if name in _LEAVES else self._threads
-        return await in_thread(
-            self._catching_up if name == _CATCH_UP else threads, partial(function, **arguments)
-        )
+        return await in_thread(self._alone.get(name, threads), partial(function, **arguments))
 
 
 async def in_thread(threads: ThreadPoolExecutor, work: Callable[[], T]) -> T:

@@ -34,4 +34,5 @@ def serve(config: Config) -> None:
     import_module("objstore_site.urls")
     host, workers = config.namespace.host or config.s3.host, config.namespace.workers
     application = "objstore_site.cell.application"
-    gateway.run(config, application, host, config.cell_port, workers, trust.server_context(here))
+    import_module(application).app.tls = tls = trust.server_context(here)
+    gateway.run(config, application, host, config.cell_port, workers, tls)

@@ -48,6 +48,7 @@ GROUPS = {
         "drive": "Add, drain, scrub and remove drives",
         "durability": "Show which failures stored data survives",
         "namespace": "Join several stores and fail over between them",
+        "witness": "Be the third site of automatic failover",
         "jobs": "Inspect and control background jobs",
         "feed": "Manage the consumers of the change feed",
     },
@@ -74,6 +75,7 @@ MODULES = {
     "run": "objstore_site.local.__main__",
     "serve": "objstore_site.serve",
     "server": "objstore_site.server.command",
+    "witness": "objstore_site.cell.witness",
 }
 BUILT_IN = ("help", "version")
 # These run when named, but are not listed: our internal ones, and those of Django and its apps.

@@ -121,10 +121,13 @@ class Etcd:
     async def remove(self, member: Member) -> None:
         await self._call("cluster/member/remove", {"ID": member.id})
 
+    def _endpoint(self, address: str) -> str:
+        return f"{bracketed(address)}:{ETCD_CLIENT_PORT}"
+
     async def _call(self, method: str, request: dict[str, Any]) -> Any:
         failure = "the roster has no voter"
         for address in list(self._addresses):
-            url = f"https://{bracketed(address)}:{ETCD_CLIENT_PORT}/v3/{method}"
+            url = f"https://{self._endpoint(address)}/v3/{method}"
             try:
                 async with self._session.post(url, json=request, timeout=_TIMEOUT) as response:
                     if response.ok:

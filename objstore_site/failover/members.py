@@ -72,9 +72,6 @@ def taken_port(address: str, needed: Iterable[int]) -> str:
 
 def etcd_command(site: Site, roster: Roster, program: Path | None = None) -> list[str]:
     """The `initial-*` options count only while the data directory is empty."""
-    program = program or programs.etcd()
-    # etcd 3.6 renamed its experimental options, and 3.7 refuses their former names.
-    experimental = "experimental-" if programs.version_of(program) < (3, 6) else ""
     address, ip = site.membership.address, listening_ip(site.membership.address)
     peers = [host for host in site.located(roster).hosts if host.runs_etcd]
     pem, authority = site.directory / "host.pem", site.directory / "authority.pem"
@@ -88,6 +85,15 @@ def etcd_command(site: Site, roster: Roster, program: Path | None = None) -> lis
         "initial-cluster": ",".join(f"{host.name}={peer_url(host.address)}" for host in peers),
         "initial-cluster-state": "new" if len(peers) == 1 else "existing",
         "initial-cluster-token": f"objstore-{roster.epoch}",
+    }
+    return etcd_with(program or programs.etcd(), options, pem, authority)
+
+
+def etcd_with(program: Path, own: dict[str, Any], pem: Path, authority: Path) -> list[str]:
+    """The command line of a member with these options, and those that every etcd here has."""
+    # etcd 3.6 renamed its experimental options, and 3.7 refuses their former names.
+    experimental = "experimental-" if programs.version_of(program) < (3, 6) else ""
+    options = own | {
         # A host that comes back must not force an election, which would extend every lease.
         "pre-vote": "true",
         "auto-compaction-retention": "1",
@@ -95,7 +101,7 @@ def etcd_command(site: Site, roster: Roster, program: Path | None = None) -> lis
         # A host may connect from another of its addresses; its certificate is checked all the same.
         f"{experimental}peer-skip-client-san-verification": "true",
         "logger": "zap",
-        "log-level": "warn",
+        "log-level": own.get("log-level", "warn"),
     }
     if experimental:
         options["snapshot-count"] = "10000"  # the default from 3.6 on

@@ -33,7 +33,7 @@ RESTORE, STANDBY, RECONCILE = "restore", "standby", "reconcile"
 
 _SETTINGS = """
 SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;
-SET LOCAL timezone = 'UTC'
+SET LOCAL timezone = 'UTC'; SET LOCAL objstore.namespace_copy = 'on'
 """
 _JOURNAL_STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
 _IN_DOUBT = """

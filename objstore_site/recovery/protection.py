@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_features.backup.reconcile import MAX_LISTED
-from objstore_site.recovery import access_tables, divergence, kms_keys, locations
+from objstore_site.recovery import access_tables, cells, divergence, kms_keys, locations
 from objstore_site.recovery.access_tables import DOCUMENTS
 from objstore_site.recovery.staging import Staged, name_of
 
@@ -77,7 +77,10 @@ SELECT t.id, b.name, t.kind, t.body FROM bucket_document t JOIN bucket b ON b.id
 _CHANGES = """
 SELECT tbl, op, key ->> 0, content, b.name, count(*) OVER ()
   FROM merged LEFT JOIN bucket b ON b.id = (content ->> 'bucket_id')::uuid
- WHERE tbl = ANY (%s) ORDER BY tbl, key LIMIT %s
+ WHERE tbl = ANY (%s) AND key ->> 0 NOT IN (
+    SELECT id::text FROM shared_version UNION SELECT id::text FROM shared_bucket)
+   AND (content ->> 'bucket_id' IN (SELECT id::text FROM shared_bucket)) IS NOT TRUE
+ ORDER BY tbl, key LIMIT %s
 """
 _STATES = {"insert": "stays", "update": "stays as it is now", "delete": "stays deleted"}
 _OF_VERSIONS = {
@@ -102,11 +105,20 @@ class Protected:
 def keep(stage: Staged, *, keeps_access: bool) -> Protected:
     """Without `keeps_access`, credentials and permissions go back. Locks never do."""
     kms_keys.combine(stage)
-    for name in ("versions_prepare.sql", "versions_protect.sql", "versions_apply.sql"):
-        stage.run_file(name)
-    remarks = _keep_buckets(stage) + _keep_tenants(stage, keeps_access)
+    is_cell = cells.is_cell(stage)
+    stage.run_file("versions_prepare.sql")
+    stage.run_file("versions_protect.sql")
+    if is_cell:
+        cells.choose_versions(stage)
+    stage.run_file("versions_apply.sql")
+    remarks = cells.keep_buckets(stage) if is_cell else []
+    remarks += _keep_buckets(stage) + _keep_tenants(stage, keeps_access or is_cell)
+    if keeps_access or is_cell:
+        _keep_identities(stage)
     if keeps_access:
         remarks += _keep_access(stage)
+    if is_cell:
+        remarks = cells.keep_the_rest(stage) + remarks
     _keep_storage(stage)
     stage.take("audit")
     listed = [
@@ -175,11 +187,14 @@ def _keep_tenants(stage: Staged, keeps_access: bool) -> list[str]:
     return remarks
 
 
-def _keep_access(stage: Staged) -> list[str]:
+def _keep_identities(stage: Staged) -> None:
     for table in access_tables.IDENTITIES:
         is_needed = "t.is_root AND t.tenant_id IN (SELECT id FROM tenant)"
         stage.drop(table, f"NOT ({is_needed})" if table == "account_user" else "true")
         stage.take(table)
+
+
+def _keep_access(stage: Staged) -> list[str]:
     journal = stage.journal
     [(reaches_back,)] = stage.run(_REACHES_BACK, journal.lineage, journal.snapshot.name.number)
     stage.run(_ACLS, reaches_back)

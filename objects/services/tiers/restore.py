@@ -36,10 +36,11 @@ async def request(
     """
     parameters = Parameters(version_id=version_id)
     selected = await authorize_existing(store, who, "RestoreObject", bucket, key, parameters)
-    return selected, await _restore(store, selected.found, days)
+    return selected, await queue(store, selected.found, days)
 
 
-async def _restore(store: Store, found: Found, days: int | None) -> bool:
+async def queue(store: Store, found: Found, days: int | None) -> bool:
+    """`request` for a version that the caller has found and authorized."""
     if days is not None and not 1 <= days <= MAX_DAYS:
         raise InvalidArgument(f"The days of a restore must be between 1 and {MAX_DAYS}.")
     for _ in range(_ATTEMPTS):

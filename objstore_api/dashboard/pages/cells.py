@@ -11,7 +11,7 @@ from objstore_api.dashboard.views import PageView
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.base.wording import counted
 from objstore_core.tenants.models import Role
-from objstore_features.namespace import membership
+from objstore_features.namespace import membership, notices
 
 
 @page("cells/", "cells")
@@ -26,6 +26,7 @@ class CellListView(PageView):
             "namespace/buckets", prefix=prefix, cursor=self.cursor or None, limit=50
         )
         context = {"title": "Cells", "namespace": self.api.get("namespace"), "homes": homes}
+        context["has_notices"] = notices.are_dismissible()
         return self.render("dashboard/cells/index.html", context)
 
     def post(self, request: HttpRequest) -> HttpResponse:
@@ -38,8 +39,11 @@ class CellListView(PageView):
                 return self.done("Saved.")
             case "failover":
                 outcome = self.api.post(f"namespace/cells/{cell}/failover")
+                for one in outcome["incomplete"][:5]:
+                    text = f"The copy of {one['bucket']} is incomplete: {one['reason']}."
+                    messages.warning(request, text)
                 if left := outcome["without_standby"]:
-                    text = f"Still in {cell}, for lack of a standby: {counted(left, 'bucket')}."
+                    text = f"Still in {cell}, without a whole standby: {counted(left, 'bucket')}."
                     messages.warning(request, text)
                 return self.done(f"Failed over {counted(outcome['buckets'], 'bucket')}.")
             case "failback":
@@ -48,6 +52,9 @@ class CellListView(PageView):
                     messages.error(request, f"{failed['bucket']}: {failed['error']}")
                 moving = sum(not one["error"] for one in outcomes)
                 return self.done(f"Moving {counted(moving, 'bucket')} back.")
+            case "dismiss":
+                self.api.delete("namespace/notices")
+                return self.done("Dismissed the notices of conflicts and failovers.")
             case "promote":
                 self.api.post("namespace/promote")
                 return self.done("This cell now holds the directory.")

@@ -13,8 +13,9 @@ from objstore_api.rest.pagination import PageQuery, filtered, page_of, paginate
 from objstore_api.rest.router import route
 from objstore_api.rest.serializers import Shape, Text
 from objstore_api.rest.views import ApiView, DataView, call
-from objstore_features.namespace import membership, placing, status
+from objstore_features.namespace import membership, notices, placing, status
 from objstore_features.namespace.directory import cells, promotion, propagation
+from objstore_features.namespace.failover import service
 from objstore_features.namespace.models import Mirror
 
 
@@ -35,6 +36,28 @@ class CellSerializer(Shape):
     last_seen = serializers.DateTimeField(allow_null=True)
 
 
+class LeaseSiteSerializer(Shape):
+    name = serializers.CharField(help_text="A cell, or `_witness`.")
+    address = serializers.CharField()
+    is_up = serializers.BooleanField(help_text="Whether it answered this cell's last test.")
+
+
+class AutoFailoverSerializer(Shape):
+    state = serializers.CharField(help_text="`off`, `starting` or `on`.")
+    max_lag_s = serializers.IntegerField(allow_null=True)
+    sites = LeaseSiteSerializer(many=True)
+
+
+class AutoFailoverChangeSerializer(Shape):
+    is_on = serializers.BooleanField(required=False)
+    witness = serializers.CharField(max_length=300, required=False, help_text="Its HOST[:PORT].")
+    max_lag_s = serializers.IntegerField(required=False)
+
+
+class AutoFailoverChangedSerializer(AutoFailoverSerializer):
+    witness_token = serializers.CharField(allow_null=True, help_text="For `objstore witness`.")
+
+
 class NamespaceSerializer(Shape):
     id = serializers.UUIDField()
     cell = serializers.CharField(help_text="The cell that answers.")
@@ -42,6 +65,7 @@ class NamespaceSerializer(Shape):
     term = serializers.IntegerField()
     directory_silent_s = serializers.FloatField()
     cells = CellSerializer(many=True)
+    auto_failover = AutoFailoverSerializer()
     problems = serializers.ListField(child=serializers.CharField())
 
 
@@ -60,10 +84,28 @@ class PromotionSerializer(Shape):
     cells_behind = serializers.ListField(child=serializers.CharField())
 
 
+class FailoverRequestSerializer(Shape):
+    buckets = serializers.ListField(
+        child=Text(max_length=63), min_length=1, max_length=1000, required=False
+    )
+    include_incomplete = serializers.BooleanField(default=False)
+    dry_run = serializers.BooleanField(default=False)
+
+
+class IncompleteCopySerializer(Shape):
+    bucket = serializers.CharField()
+    cell = serializers.CharField()
+    reason = serializers.CharField()
+
+
 class FailoverSerializer(Shape):
     buckets = serializers.IntegerField()
     without_standby = serializers.IntegerField(help_text="Buckets that stay in the cell.")
     examples = serializers.ListField(child=serializers.CharField(), help_text="Some of those.")
+    incomplete = IncompleteCopySerializer(many=True, help_text="They stay unless included.")
+    max_lag_s = serializers.FloatField(
+        allow_null=True, help_text="The oldest write that an opened copy may lack, if known."
+    )
     cells_behind = serializers.ListField(child=serializers.CharField())
 
 
@@ -108,6 +150,7 @@ class HomeQuery(PageQuery):
 
 class StandbySerializer(Shape):
     cell = serializers.CharField(max_length=40)
+    ignore_ties = serializers.BooleanField(default=False)
 
 
 class MoveSerializer(Shape):
@@ -130,6 +173,43 @@ class NamespacePromoteView(ApiView):
         """Move the directory to the cell that receives this request."""
         self.body(Shape)
         return Response(promotion.promote(self.identity.actor))
+
+
+@route("namespace/auto-failover")
+class AutoFailoverView(ApiView):
+    @extend_schema(
+        summary="Turn automatic failover on or off",
+        request=AutoFailoverChangeSerializer,
+        responses=AutoFailoverChangedSerializer,
+    )
+    def patch(self, request: Request) -> Response:
+        """It needs three cells, or two and a witness, and is `starting` until they all answer."""
+        given = self.body(AutoFailoverChangeSerializer)
+        token, behind = service.change(
+            given.get("is_on"), given.get("witness"), given.get("max_lag_s"), self.identity.actor
+        )
+        headers = {propagation.BEHIND_HEADER: ", ".join(behind)} if behind else None
+        return Response(service.describe() | {"witness_token": token}, headers=headers)
+
+
+@route("namespace/notices")
+class NoticesView(ApiView):
+    @extend_schema(summary="Dismiss this cell's notices", responses={204: None})
+    def delete(self, request: Request) -> Response:
+        """Those of conflicts and failovers. The audit log keeps them."""
+        membership.require()
+        notices.dismiss(self.identity.actor)
+        return Response(status=204)
+
+
+@route("namespace/rotate-secret")
+class RotateSecretView(ApiView):
+    @extend_schema(summary="Rotate the cells' secret", request=None, responses={204: None})
+    def post(self, request: Request) -> Response:
+        """It ends console sessions, and the presigned URLs of tokens and console users."""
+        self.body(Shape)
+        cells.rotate_secret(self.identity.actor)
+        return Response(status=204)
 
 
 @route("namespace/buckets")
@@ -166,11 +246,15 @@ class CellView(ApiView):
 
 @route("namespace/cells/<str:cell>/failover")
 class CellFailoverView(ApiView):
-    @extend_schema(summary="Fail over a cell's buckets", request=None, responses=FailoverSerializer)
+    @extend_schema(
+        summary="Fail over a cell's buckets",
+        request=FailoverRequestSerializer,
+        responses=FailoverSerializer,
+    )
     def post(self, request: Request, cell: str) -> Response:
         """Make the standbys of the cell's buckets their homes."""
-        self.body(Shape)
-        return Response(placing.fail_over(cell, self.identity.actor))
+        given = self.body(FailoverRequestSerializer)
+        return Response(placing.fail_over(cell, self.identity.actor, **given))
 
 
 @route("namespace/cells/<str:cell>/failback")
@@ -205,7 +289,8 @@ class BucketStandbyView(ApiView):
     @extend_schema(request=StandbySerializer, responses=PlacementSerializer)
     def put(self, request: Request, bucket: str) -> Response:
         """Keep a copy of a versioned bucket in another cell."""
-        placing.set_standby(bucket, self.body(StandbySerializer)["cell"], self.identity.actor)
+        given = self.body(StandbySerializer)
+        placing.set_standby(bucket, given["cell"], self.identity.actor, given["ignore_ties"])
         return Response(PlacementSerializer(status.of_bucket(bucket)).data)
 
     @extend_schema(responses={204: None})

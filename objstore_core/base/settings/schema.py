@@ -96,6 +96,10 @@ class Config:
     def cell_port(self) -> int:
         return self.namespace.port or self.s3.port + 7
 
+    @property
+    def lease_port(self) -> int:
+        return self.namespace.lease_port or self.cell_port + 1
+
     @classmethod
     def from_env(cls, env: Mapping[str, str]) -> Config:
         """The configuration these variables describe; `ConfigurationError` lists all problems."""

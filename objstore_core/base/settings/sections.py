@@ -99,6 +99,8 @@ class Namespace:
     port: int | None = setting("", "The cell port. Defaults to the S3 port plus 7.", kind=text.optional_port)
     host: str = setting("", "Address it listens on. Defaults to `s3.host`.")
     workers: int = setting("1", "Processes that serve the requests of other cells.", kind=text.positive)
+    lease_port: int | None = setting("", "With automatic failover, this port and the next serve the lease service. Defaults to the cell port plus 1.", kind=text.optional_port)
+    lease_address: str = setting("", "HOST[:PORT] at which the other sites reach this host's lease port. Defaults to the host in the cell's address.")
     max_isolation_s: float = setting("0", "A cell that has not reached the directory for this long refuses all requests. With 0 it keeps serving with the identities that it has.", kind=text.number)
 
 

@@ -35,8 +35,9 @@ from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccountUser, Tenant
-from objstore_features.namespace import membership, reconcile
-from objstore_features.namespace.directory import feed, replica, tables
+from objstore_features.namespace import membership, notices, reconcile
+from objstore_features.namespace.directory import feed, replica, secret, tables, terms
+from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.models import Cell, CellStatus, JoinToken, Namespace
 from objstore_features.namespace.transport import calls, trust
 from objstore_features.namespace.transport.calls import operation
@@ -77,31 +78,29 @@ def found(name: str | None, addresses: Sequence[str], actor: str) -> None:
     audit.record(actor, "namespace.init", own["name"], region=own["region"])
 
 
-def issue_token(actor: str) -> str:
-    """A token that lets one cell join, within an hour."""
+def issue_token(actor: str, member: str | None = None) -> str:
+    """A token that lets one cell join within an hour, or gives a `member` the present secret."""
     here = membership.require()
-    code = calls.call_directory(here, create_join_code, actor=actor)
+    named = {"member": here.find(member).name} if member else {}
+    code = calls.call_directory(here, create_join_code, calls.TIMEOUT_S, actor=actor, **named)
     content = [here.cells[here.directory].addresses, trust.authority_pem(here), code]
     packed = base64.urlsafe_b64encode(zlib.compress(orjson.dumps(content)))
     return _TOKEN_PREFIX + packed.decode().rstrip("=")
 
 
 def join(token: str, name: str | None, addresses: Sequence[str], actor: str) -> None:
-    """Replace this empty store's identities with the namespace's. It can be repeated."""
+    """Replace this empty store's identities with the namespace's. It can be repeated.
+
+    A cell that has missed a rotation only gets the present secret.
+    """
+    _parse_token(token)
+    if (here := membership.load()) is not None:
+        _fetch_secret(here, token)
+        return
     own = _own_cell(name, addresses)
-    directory_addresses, authority, code = _parse_token(token)
     with transaction.atomic():
         _require_empty()
-
-    async def ask() -> Any:
-        pool = Pool("of the directory", tuple(directory_addresses), authority, b"")
-        try:
-            arguments = {"code": code, "cell": own}
-            return await (await calls.request(pool, admit_cell.__name__, arguments)).json()
-        except CellUnavailable:
-            raise CellUnavailable(f"The directory is unreachable. {pool.reason}") from None
-
-    answer = bridge.run(ask())
+    answer = _present(token, own)
     with transaction.atomic():
         _require_empty()
         keyring().prepare()
@@ -126,11 +125,21 @@ def change(name: str | None, changes: dict[str, Any], actor: str) -> list[str]:
 
 
 def remove(name: str, actor: str, forget_buckets: bool) -> list[str]:
+    """The cell knows the secret until `rotate_secret` has run."""
     here = membership.require()
     if name == here.cell:
         raise InvalidRequest("Shut this cell down, and remove it from another one.")
     calls.call_directory(here, remove_cell, name=name, actor=actor, forget_buckets=forget_buckets)
     return list(calls.call_directory(here, reconcile.announce_homes, names=[]))
+
+
+def rotate_secret(actor: str) -> None:
+    here = membership.require()
+    if here.is_directory:
+        secret.rotate_secret(actor)
+    else:
+        name = secret.rotate_secret.__name__
+        calls.call(here, here.directory, name, timeout_s=secret.TIMEOUT_S, actor=actor)
 
 
 @operation
@@ -146,10 +155,15 @@ def probe_cell(name: str) -> str:
 
 @operation
 @transaction.atomic
-def create_join_code(actor: str) -> str:
+def create_join_code(actor: str, member: str = "") -> str:
     code = secrets.token_urlsafe(32)
     JoinToken.objects.filter(expires_at__lt=clock.now()).delete()
-    JoinToken.objects.create(digest=_digest(code), expires_at=clock.now() + TOKEN_LIFETIME)
+    JoinToken.objects.create(
+        digest=_digest(code),
+        expires_at=clock.now() + TOKEN_LIFETIME,
+        cell=member,
+        is_for_member=bool(member),
+    )
     audit.record(actor, "namespace.token", membership.require().cell)
     return code
 
@@ -163,12 +177,16 @@ def admit_cell(code: str, cell: dict[str, Any]) -> dict[str, Any]:
         if token is None or token.cell not in ("", cell["name"]):
             raise AccessDenied("The token has expired or was used. Create a new one.")
         here, name = membership.require(), _checked_name(cell["name"])
+        if token.is_for_member or cell.get("namespace"):
+            return _readmit(here, token, cell)
         has_started = CellStatus.objects.filter(name=name).exists()
         if name in here.cells and (not token.cell or has_started):
             raise EntityAlreadyExists(f"There is already a cell {name}. Choose another --name.")
+        if here.other_secret:
+            raise InvalidRequest("Finish `objstore namespace rotate-secret` first.")
         if len(here.cells) >= MAX_CELLS:
             raise InvalidRequest(f"A namespace has at most {MAX_CELLS} cells.")
-        addresses = _unused(name, _checked_addresses(cell["addresses"]))
+        addresses = _unused(name, checked_addresses(cell["addresses"]))
         is_automatic = here.cells[here.cell].default_standby == Cell.AUTOMATIC
         default_standby = Cell.AUTOMATIC if is_automatic else ""
         Cell(name, str(cell["region"]), addresses, True, default_standby).save()
@@ -192,7 +210,7 @@ def change_cell(name: str | None, changes: dict[str, Any], actor: str) -> None:
     if "addresses" in changes:
         if name is None:
             raise InvalidArgument("Name the cell whose addresses change.", field="addresses")
-        changes["addresses"] = _unused(name, _checked_addresses(changes["addresses"]))
+        changes["addresses"] = _unused(name, checked_addresses(changes["addresses"]))
     if (standby := changes.get("default_standby")) == "none":
         changes["default_standby"] = ""
     elif standby and standby != Cell.AUTOMATIC and here.find(standby).name == name:
@@ -207,13 +225,18 @@ def remove_cell(name: str, actor: str, forget_buckets: bool) -> None:
     here = membership.require()
     if here.find(name).name == here.directory:
         raise DeleteConflict(f"{name} holds the directory. Promote another cell first.")
+    if here.lease_service:
+        raise DeleteConflict(
+            f"{name} has the keys of the lease service. Run `objstore namespace set"
+            " --auto-failover off` first, and turn it on again afterwards."
+        )
     homed = NamespaceEntry.objects.filter(cell=name)
     if homed.exclude(standby="").exists():
         raise DeleteConflict(f"Move the buckets of {name}, or fail over to their standbys, first.")
     if (example := homed.first()) and not forget_buckets:
         raise DeleteConflict(
-            f"{name} is the home of {example.name}. Move its buckets, or give --forget-buckets if"
-            " they are lost for good."
+            f"{name} is the home of {example.name}. Move its buckets or fail over to their other"
+            " copies, or give --forget-buckets if they are lost for good."
         )
     forgotten, _ = homed.delete()
     backed = NamespaceEntry.objects.filter(Q(standby=name) | Q(failed_from=name))
@@ -222,6 +245,41 @@ def remove_cell(name: str, actor: str, forget_buckets: bool) -> None:
     Cell.objects.filter(name=name).delete()
     CellStatus.objects.filter(name=name).delete()
     audit.record(actor, "namespace.remove", name, forgotten_buckets=forgotten)
+    notices.add(
+        notices.Kind.SECRET,
+        name,
+        f"The removed cell {name} knows the secret. Run `objstore namespace rotate-secret`.",
+    )
+
+
+def _present(token: str, cell: dict[str, Any]) -> Any:
+    addresses, authority, code = _parse_token(token)
+
+    async def ask() -> Any:
+        pool = Pool("of the directory", tuple(addresses), authority, b"")
+        try:
+            arguments = {"code": code, "cell": cell}
+            return await (await calls.request(pool, admit_cell.__name__, arguments)).json()
+        except CellUnavailable:
+            raise CellUnavailable(f"The directory is unreachable. {pool.reason}") from None
+
+    return bridge.run(ask())
+
+
+def _fetch_secret(here: Membership, token: str) -> None:
+    answer = _present(token, {"name": here.cell, "namespace": here.id})
+    secret.replace(here, bytes.fromhex(answer["secret"]), None)
+    terms.adopt(answer["term"], answer["directory"])
+
+
+def _readmit(here: Membership, token: JoinToken, cell: dict[str, Any]) -> dict[str, Any]:
+    if not token.is_for_member:
+        raise InvalidRequest(f"This store already is the cell {cell['name']} of a namespace.")
+    if cell.get("namespace") != here.id or token.cell not in here.cells:
+        raise AccessDenied(f"The token is only for the cell {token.cell} of this namespace.")
+    token.delete()
+    audit.record("system", "namespace.readmit", cell["name"])
+    return {"secret": here.secret.hex(), **terms.describe(here)}
 
 
 def _own_cell(name: str | None, addresses: Sequence[str]) -> dict[str, Any]:
@@ -234,7 +292,7 @@ def _own_cell(name: str | None, addresses: Sequence[str]) -> dict[str, Any]:
     return {
         "name": _checked_name(settings.s3.region if name is None else name),
         "region": settings.s3.region,
-        "addresses": _checked_addresses(addresses, settings.cell_port),
+        "addresses": checked_addresses(addresses, settings.cell_port),
     }
 
 
@@ -247,7 +305,7 @@ def _checked_name(name: str) -> str:
     return name
 
 
-def _checked_addresses(given: Sequence[str], default_port: int | None = None) -> list[str]:
+def checked_addresses(given: Sequence[str], default_port: int | None = None) -> list[str]:
     texts = [part.strip() for text in given for part in text.split(",") if part.strip()]
     if not 1 <= len(texts) <= MAX_ADDRESSES:
         raise InvalidArgument(f"A cell has 1 to {MAX_ADDRESSES} addresses.", field="addresses")
@@ -275,7 +333,7 @@ def _parse_token(token: str) -> tuple[list[str], str, str]:
         content = zlib.decompressobj().decompress(compressed, _MAX_TOKEN_BYTES)
         addresses, authority, code = orjson.loads(content)
         trust.client_context(authority)
-        return _checked_addresses(addresses), authority, str(code)
+        return checked_addresses(addresses), authority, str(code)
     except (ValueError, TypeError, AttributeError, OSError, zlib.error):
         raise InvalidArgument("This is not a whole token of `objstore namespace token`.") from None
 

@@ -17,10 +17,10 @@ from buckets.models import ENABLED, Bucket, BucketDocument
 from objstore_core.base.errors import InvalidBucketState, StoreError
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import locks, membership
-from objstore_features.namespace.directory import names, placement
+from objstore_features.namespace.directory import feed, names, placement
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import mirrors
-from objstore_features.namespace.models import Holding, Mirror
+from objstore_features.namespace.models import Holding, Mirror, Tombstone
 from objstore_features.namespace.transport import calls
 
 log = logging.getLogger("objstore_namespace.directory.claims")
@@ -38,6 +38,8 @@ def bucket_created(bucket: Bucket) -> None:
 def claim(bucket: Bucket) -> Membership:
     """Reserve the name of a bucket that the caller's transaction has stored."""
     here = membership.require()
+    if here.is_rejoining and not here.is_directory:
+        raise calls.directory_unavailable(here)
     locks.hold(f"name {bucket.name}")
     calls.call_directory(here, names.claim_name, bucket=describe(here, bucket))
     _settle_after_commit(bucket.name, bucket.id)
@@ -55,6 +57,8 @@ def bucket_deleting(bucket: Bucket) -> None:
     for mirror in own:
         mirrors.drop_other_copy(mirror)
     Holding.objects.filter(bucket_id=bucket.id).delete()
+    # Tells a deleted bucket from a lost one, if a new directory still lists it.
+    Tombstone.objects.get_or_create(id=bucket.id, bucket_id=bucket.id)
     _settle_after_commit(bucket.name, bucket.id)
 
 
@@ -63,6 +67,13 @@ def versioning_suspending(bucket: Bucket) -> None:
         raise InvalidBucketState(
             "A bucket with a standby needs versioning.", bucket_name=bucket.name
         )
+
+
+def document_changing(bucket: Bucket, kind: str) -> None:
+    """A dormant setting of that kind must not wake up after it was replaced or deleted."""
+    for holding in Holding.objects.filter(pk=bucket.id, dormant__has_key=kind):
+        del holding.dormant[kind]
+        holding.save(update_fields=["dormant"])
 
 
 def describe(here: Membership, bucket: Bucket) -> names.Described:
@@ -97,6 +108,13 @@ def settle(name: str, absent_id: UUID | None) -> dict[str, Any] | None:
             absent_id=absent_id,
         )
         return found
+
+
+def is_listed(name: str, bucket_id: UUID) -> bool:
+    """Asks the directory itself, in a way that never waits for this cell in turn."""
+    just_before = f"{name[:-1]}{chr(ord(name[-1]) - 1)}~"
+    rows = calls.call_directory(membership.require(), feed.read_names, after=just_before)
+    return bool(rows) and rows[0]["id"] == str(bucket_id)
 
 
 def _settle_after_commit(name: str, bucket_id: UUID) -> None:

@@ -15,10 +15,10 @@ from django.db.models import Max
 from django.db.models.functions import Now
 
 from objstore_core.base import clock
-from objstore_core.base.errors import AccessDenied
+from objstore_core.base.errors import AccessDenied, CellUnavailable
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import membership
-from objstore_features.namespace.directory import tables, terms
+from objstore_features.namespace.directory import marks, tables, terms
 from objstore_features.namespace.models import CellStatus, LogEntry, SyncState
 from objstore_features.namespace.transport.calls import operation
 
@@ -42,11 +42,16 @@ def pull_changes(
     if cell not in here.cells:
         raise AccessDenied(f"The cell {cell} has been removed from the namespace.")
     answer: dict[str, Any] = terms.describe(here)
+    history = marks.own()["history"]
     if report is not None:
+        marks.compare(report.pop("directory_marks", ()))
+        SyncState.objects.exclude(checked=history).update(checked=history)
         record_report(cell, report)
         answer["statuses"] = _statuses()
     with _snapshot():
         state = SyncState.objects.get()
+        if state.is_rejoining or state.checked != history:
+            raise CellUnavailable("The directory is still comparing its copy with the others.")
         answer |= {
             "origin": statements.one("SELECT namespace_origin()"),
             "position": state.position,
@@ -57,7 +62,7 @@ def pull_changes(
         if origin == answer["origin"] and oldest <= position <= state.position:
             with _reading:
                 return answer | _changes(origin, position, state.position)
-        return answer | {"identities": _identities()}
+        return answer | {"identities": _identities(), "base": state.base}
 
 
 @operation
@@ -76,6 +81,8 @@ def read_names(after: str) -> list[tables.Row]:
 
 
 def record_report(cell: str, report: dict[str, Any]) -> None:
+    stored = CellStatus.objects.filter(name=cell).values_list("report", flat=True).first()
+    report = marks.carried_over(stored or {}, report)
     CellStatus.objects.update_or_create(name=cell, defaults={"seen": Now(), "report": report})
 
 

@@ -4,10 +4,11 @@ changes of home. A call may be repeated, or arrive late.
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import Any
 
 from django.db import IntegrityError, transaction
-from django.db.models import F, Q
+from django.db.models import Q
 from django.db.models.functions import Now
 
 from buckets.models import NamespaceEntry
@@ -15,10 +16,13 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
+    CellUnavailable,
+    InvalidBucketState,
     NoSuchEntity,
     OperationAborted,
     TooManyBuckets,
 )
+from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from objstore_core.tenants.models import Tenant
 from objstore_features.namespace import locks, membership
@@ -36,15 +40,20 @@ _SHOWN = ("name", "id", "cell", "standby", "epoch", "failed_from")
 @transaction.atomic
 def claim_name(bucket: Described) -> None:
     """Reserve the name for a bucket that its home is about to commit."""
-    _require_directory()
+    require_directory()
     name = bucket["name"]
     if not Tenant.objects.select_for_update(no_key=True).filter(pk=bucket["tenant_id"]).exists():
         raise NoSuchEntity("The tenant has been deleted.")
     entry = _locked(name)
-    # The home has no such bucket, so its own entry is a leftover, unless a standby has the data.
-    if entry is not None and (entry.cell != bucket["cell"] or entry.standby):
+    # The home has no such bucket. Its own entry is a leftover, unless it has lost the bucket.
+    if entry and (entry.cell != bucket["cell"] or entry.standby or entry.state == State.ACTIVE):
         if entry.state != State.ACTIVE:
             raise OperationAborted(f"The bucket {name} is being created or deleted. Try again.")
+        if entry.cell == bucket["cell"]:
+            raise InvalidBucketState(
+                f"The cell {entry.cell} has lost the bucket {name}. Its name stays taken until an"
+                " operator resolves that."
+            )
         is_own = str(entry.tenant_id) == bucket["tenant_id"]
         raise (BucketAlreadyOwnedByYou if is_own else BucketAlreadyExists)(bucket_name=name)
     others = NamespaceEntry.objects.filter(tenant_id=bucket["tenant_id"]).exclude(name=name)
@@ -60,7 +69,7 @@ def claim_name(bucket: Described) -> None:
 @transaction.atomic
 def retire_name(name: str, bucket_id: str, cell: str) -> None:
     """Before the home deletes a bucket. If it crashes, the mark tells it to settle the name."""
-    _require_directory()
+    require_directory()
     entry = _locked(name)
     if entry is not None and (str(entry.id), entry.cell) != (bucket_id, cell):
         raise OperationAborted(f"The bucket {name} is now in the cell {entry.cell}.")
@@ -76,7 +85,7 @@ def settle_name(
     Returns the entry as it is then, which names another cell if that has the better claim.
     """
     with transaction.atomic():
-        _require_directory()
+        require_directory()
         entry = _locked(name)
         if bucket is not None:
             _register(entry, bucket)
@@ -92,7 +101,7 @@ def settle_name(
 def set_standby(name: str, bucket_id: str, cell: str, epoch: int, standby: str) -> None:
     """Only a complete copy is recorded as the standby."""
     with transaction.atomic():
-        _require_directory()
+        require_directory()
         entries = NamespaceEntry.objects.filter(name=name, id=bucket_id, cell=cell, epoch=epoch)
         if not entries.update(standby=standby):
             raise OperationAborted(f"The cell {cell} is no longer the home of {name}.")
@@ -102,7 +111,7 @@ def set_standby(name: str, bucket_id: str, cell: str, epoch: int, standby: str) 
 
 @operation
 def confirm_home(name: str, bucket_id: str, cell: str, epoch: int) -> None:
-    _require_directory()
+    require_directory()
     if not NamespaceEntry.objects.filter(name=name, id=bucket_id, cell=cell, epoch=epoch).exists():
         raise OperationAborted(f"The cell {cell} is no longer the home of {name}.")
 
@@ -111,9 +120,10 @@ def confirm_home(name: str, bucket_id: str, cell: str, epoch: int) -> None:
 def hand_over(name: str, bucket_id: str, cell: str, epoch: int, to: str) -> dict[str, Any] | None:
     """The switch of a move. Returns the entry, whether or not it still named `cell`."""
     with transaction.atomic():
-        here = _require_directory()
+        here = require_directory()
         entry = _locked(name)
-        if entry and (str(entry.id), entry.cell) == (bucket_id, cell) and entry.epoch <= epoch:
+        is_home = entry and (str(entry.id), entry.cell) == (bucket_id, cell)
+        if entry and is_home and entry.epoch <= epoch and to in here.cells:
             entry.cell, entry.region, entry.epoch = to, here.find(to).region, epoch + 1
             entry.standby = "" if entry.standby == to else entry.standby
             entry.failed_from, entry.state = "", State.ACTIVE
@@ -124,24 +134,10 @@ def hand_over(name: str, bucket_id: str, cell: str, epoch: int, to: str) -> dict
 
 @operation
 def fail_over(cell: str, actor: str) -> dict[str, Any]:
-    """Make each standby of the cell's buckets their home."""
-    with transaction.atomic():
-        here = _require_directory()
-        here.find(cell)
-        homed = NamespaceEntry.objects.filter(cell=cell)
-        moved = 0
-        for standby in here.cells.values():
-            moved += homed.filter(standby=standby.name).update(
-                cell=standby.name,
-                region=standby.region,
-                standby="",
-                failed_from=cell,
-                epoch=F("epoch") + 1,
-                state=State.ACTIVE,
-            )
-        audit.record(actor, "namespace.failover", cell, buckets=moved)
-        left = homed.order_by("name").values_list("name", flat=True)
-        return {"buckets": moved, "without_standby": left.count(), "examples": list(left[:20])}
+    """Make each standby of the cell's buckets their home. Cells of 0.3.0 ask for this."""
+    # By name, since that module builds on this one.
+    plan = import_module("objstore_features.namespace.failover.plan")
+    return dict(plan.fail_over_buckets(cell, actor))
 
 
 def _register(entry: NamespaceEntry | None, bucket: Described) -> None:
@@ -165,10 +161,12 @@ def _register(entry: NamespaceEntry | None, bucket: Described) -> None:
         NamespaceEntry(**unmapped, **kept, state=State.ACTIVE, changed=Now()).save()
 
 
-def _require_directory() -> membership.Membership:
+def require_directory() -> membership.Membership:
     here = membership.require()
     if not here.is_directory:
         raise calls.directory_unavailable(here)
+    if reason := statements.one("SELECT namespace_paused()"):
+        raise CellUnavailable(reason)
     return here
 
 

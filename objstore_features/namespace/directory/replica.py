@@ -13,9 +13,9 @@ from objstore_core.base.errors import OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.tenants.models import Tenant
 from objstore_features.namespace import locks, membership
-from objstore_features.namespace.directory import feed, tables, terms
+from objstore_features.namespace.directory import feed, marks, tables, terms, unsent
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.models import CellStatus, Namespace, SyncState
+from objstore_features.namespace.models import CellStatus, LogEntry, Namespace, SyncState
 from objstore_features.namespace.transport import calls
 
 LOCK = "directory copy"
@@ -34,20 +34,16 @@ def pull(report: dict[str, Any] | None = None) -> list[str] | None:
         here, state = membership.require(), SyncState.objects.get()
         if here.is_directory:
             return []
-        answer = calls.call(
-            here,
-            here.directory,
-            feed.pull_changes.__name__,
-            timeout_s=_FULL_TIMEOUT_S,
-            cell=here.cell,
-            origin=state.origin,
-            position=state.position,
-            report=report,
-            **terms.describe(here),
-        )
-        if "origin" not in answer:
-            terms.adopt(answer["term"], answer["directory"])
-            raise OperationAborted(f"The cell {here.directory} does not hold the directory.")
+        if report is not None:
+            report["directory_marks"] = marks.last_seen(here.directory).get(here.directory, [])
+        answer = _ask(here, "" if state.is_rejoining else state.origin, state.position, report)
+        changes, is_successor = unsent.missing_from(answer)
+        if changes:
+            handed = {"changes": list(map(list, changes)), "is_successor": is_successor}
+            calls.call_directory(
+                here, unsent.take_unsent, _FULL_TIMEOUT_S, cell=here.cell, **handed
+            )
+            answer = _ask(here, "", 0, None)
         if "identities" in answer:
             replace_identities(here, answer["identities"])
             replace_names(here, here.directory)
@@ -55,11 +51,14 @@ def pull(report: dict[str, Any] | None = None) -> list[str] | None:
             _require_unchanged(here)
             tables.apply(answer.get("rows", {}), answer.get("gone", {}))
             SyncState.objects.update(
-                origin=answer["origin"], position=answer["position"], synced=Now()
+                origin=answer["origin"], position=answer["position"], synced=Now(), forked_at=None
             )
+            if "identities" in answer:
+                LogEntry.objects.all().delete()
         if "statuses" in answer:
             statements.changed(_STATUSES, orjson.dumps(answer["statuses"]).decode())
             CellStatus.objects.exclude(name__in=[one[0] for one in answer["statuses"]]).delete()
+            marks.compare(marks.last_seen(here.cell).get(here.cell, ()))
     if "identities" in answer:
         return None
     names = tables.NAMES.name
@@ -99,6 +98,24 @@ def replace_names(here: Membership, source: str) -> None:
         if last is None:
             return
         after = last
+
+
+def _ask(here: Membership, origin: str, position: int, report: dict[str, Any] | None) -> Any:
+    answer = calls.call(
+        here,
+        here.directory,
+        feed.pull_changes.__name__,
+        timeout_s=_FULL_TIMEOUT_S,
+        cell=here.cell,
+        origin=origin,
+        position=position,
+        report=report,
+        **terms.describe(here),
+    )
+    if "origin" not in answer:
+        terms.adopt(answer["term"], answer["directory"])
+        raise OperationAborted(f"The cell {here.directory} does not hold the directory.")
+    return answer
 
 
 def _require_unchanged(here: Membership) -> None:

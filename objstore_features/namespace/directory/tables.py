@@ -49,6 +49,7 @@ NAMES = Table("namespace_bucket", "name")
 # A table comes after those that it refers to.
 IDENTITIES = (
     Table("namespace_cell", "name"),
+    Table("namespace_failover"),
     Table("auth_user"),
     Table("auth_group"),
     Table("auth_user_groups"),
@@ -86,6 +87,7 @@ _HAS_KEY = "{key} IN (SELECT {key} FROM jsonb_populate_recordset(NULL::{name}, %
 def install() -> None:
     """Create the triggers, which a store gets only when it joins, and again after a rebuild."""
     SyncState.objects.get_or_create()
+    statements.one("SELECT mirror_install()")
     guarded = {name for (name,) in statements.rows(_GUARDED)}
     if missing := [table for table in ALL if table.name not in guarded]:
         lock_state()
@@ -123,6 +125,11 @@ def select(table: Table, condition: str, *parameters: object, suffix: str = "") 
 def apply(rows: Mapping[str, Sequence[Row]], gone: Mapping[str, Sequence[object]]) -> None:
     """In a transaction. Writing a row raises its revision, even if it has not changed."""
     allow_changing_the_copy()
+    change(rows, gone)
+
+
+def change(rows: Mapping[str, Sequence[Row]], gone: Mapping[str, Sequence[object]]) -> None:
+    """`apply` for the directory, which logs these changes like any other."""
     with arns.following(rows, gone):
         for table in reversed(ALL):
             if keys := gone.get(table.name):

@@ -10,12 +10,15 @@ from django.db import transaction
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from objstore_features.namespace import membership
-from objstore_features.namespace.directory import tables
+from objstore_features.namespace.directory import marks, tables
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.models import LogEntry, Namespace, SyncState
+from objstore_features.namespace.models import Namespace, SyncState
+from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
 log = logging.getLogger("objstore_namespace.directory.terms")
+
+_TIMEOUT_S = 5.0
 
 
 def describe(here: Membership) -> dict[str, Any]:
@@ -42,12 +45,44 @@ def adopt(term: int, directory: str) -> Membership:
 
 @operation
 def exchange_terms(term: int, directory: str) -> dict[str, Any]:
-    """Also says how far this cell's copy goes."""
+    """Also says how far this cell's copy goes, and what it last heard of each cell."""
     here = adopt(term, directory)
+    return describe(here) | own_copy(here) | {"marks": marks.last_seen()}
+
+
+def own_copy(here: Membership) -> dict[str, Any]:
+    """The origin and position of this cell's copy, up to where it agrees with the others'."""
     state = SyncState.objects.get()
-    return describe(here) | {"origin": state.origin, "position": state.position}
+    origin = statements.one("SELECT namespace_origin()") if here.is_directory else state.origin
+    position = state.position if state.forked_at is None else state.forked_at
+    return {"origin": origin, "position": position}
+
+
+def term_of(origin: str) -> int:
+    """0 for a copy that is being replaced."""
+    return int(origin.partition("/")[0] or 0)
+
+
+def exchange_with(here: Membership, cells: list[str]) -> dict[str, Any]:
+    """Learn of a newer term, or that this cell has gone back. Returns the cells' answers."""
+    answers = calls.ask_all(here, cells, exchange_terms, timeout_s=_TIMEOUT_S, **describe(here))
+    for answer in answers.values():
+        marks.compare(answer.get("marks", {}).get(here.cell, ()))
+        adopt(answer["term"], answer["directory"])
+    return answers
+
+
+def check_history(here: Membership) -> bool:
+    """Once after each start of the database, ask whether it went back. False if nobody answers."""
+    history = marks.own()["history"]
+    if SyncState.objects.filter(checked=history).exists():
+        return True
+    if here.others and not exchange_with(here, here.others):
+        return False
+    SyncState.objects.update(checked=history)
+    return True
 
 
 def _step_down() -> None:
+    """The log stays until the next directory has been given what it lacks of it."""
     statements.changed("UPDATE namespace_state SET origin = namespace_origin(), synced = now()")
-    LogEntry.objects.all().delete()

@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 from uuid import UUID, uuid4
 
 from django.db import IntegrityError, transaction
 
 from buckets import control
-from buckets.directory import COPIES, INCOMING, STANDBY
+from buckets.directory import COPIES, DIVERGED, INCOMING, ORPHANED, STANDBY
 from buckets.models import Bucket, NamespaceEntry
+from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidBucketState, OperationAborted, StoreError
 from objstore_core.django_helpers import statements
+from objstore_core.kms.models import KmsKey
 from objstore_features.namespace import membership
-from objstore_features.namespace.mirror import items, roles, settings, tracking
+from objstore_features.namespace.mirror import items, mirrors, roles, settings, tracking
 from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport.calls import operation
 
+# Cells that state none have the first version of docs/formats/namespace.md.
+PROTOCOL = 2
 _FOLLOWERS = (INCOMING, STANDBY)
 
 
@@ -31,7 +36,7 @@ def check_settings(bucket_settings: Settings) -> list[str]:
         control.storage_columns(tenant_id, bucket_settings["storage_policy"])
     except StoreError:
         found.append(f"the drives for the storage policy {bucket_settings['storage_policy']}")
-    return found
+    return found + _enabled_keys(bucket_settings)
 
 
 @operation
@@ -52,25 +57,62 @@ def begin_mirroring(
             holding, ticket = Holding.objects.filter(pk=bucket_id, epoch__lte=epoch), uuid4()
             if role not in _FOLLOWERS or not holding.exists():
                 raise OperationAborted(f"The earlier copy of {name} there is not merged yet.")
+            holding.exclude(epoch=epoch, home=home).update(leased="")
             holding.update(epoch=epoch, ticket=ticket, home=home, home_standby=standby)
             settings.apply(bucket, bucket_settings)
-            incarnation = Holding.objects.get(pk=bucket_id).incarnation
+            incarnation, missing = _incarnation(bucket_id), check_settings(bucket_settings)
+            holding.update(lacks=describe_lacks(missing, bucket_settings.get("ties", ())))
+            if bucket_settings.get("compared") == incarnation:
+                holding.update(went_back=False)
+            # It must not serve what its home refuses.
+            if (is_withheld := bool(_enabled_keys(bucket_settings))) and role == STANDBY:
+                roles.set_role(bucket, INCOMING)
     return {
+        "protocol": PROTOCOL,
         "ticket": ticket,
-        "incarnation": f"{statements.one('SELECT namespace_incarnation()')} {incarnation}",
-        "missing": check_settings(bucket_settings),
+        "incarnation": incarnation,
+        "missing": missing,
+        "is_withheld": is_withheld,
+        "is_standby": role == STANDBY and not is_withheld,
     }
+
+
+def describe_lacks(missing: Sequence[str], ties: Sequence[str]) -> str:
+    """Why a copy would not behave like its home; empty if it would."""
+    return "; ".join([*([f"its cell lacks {', '.join(missing)}"] if missing else []), *ties])
 
 
 @operation
 def begin_merging(bucket_id: str) -> dict[str, Any]:
     """At the present home. Afterwards its record of deleted versions is up to date."""
-    holding = Holding.objects.filter(pk=bucket_id).first()
-    if holding is None or roles.role_of(holding.pk) in COPIES:
+    if not Bucket.objects.filter(pk=bucket_id).exists() or roles.role_of(UUID(bucket_id)) in COPIES:
         raise OperationAborted("The bucket's new home is not open yet.")
+    Holding.objects.get_or_create(pk=bucket_id)
     tracking.record_changes()
-    incarnation = f"{statements.one('SELECT namespace_incarnation()')} {holding.incarnation}"
-    return {"ticket": None, "incarnation": incarnation, "missing": []}
+    incarnation = _incarnation(bucket_id)
+    return {"protocol": PROTOCOL, "ticket": None, "incarnation": incarnation, "missing": []}
+
+
+@operation
+def end_merging(bucket_id: UUID, cell: str) -> None:
+    """At the home: the copy in that cell is removed, unless it is wanted."""
+    with roles.locked(bucket_id) as (bucket, role):
+        mirror = Mirror.objects.filter(bucket_id=bucket_id, cell=cell).first()
+        if role == roles.HOME and (mirror is None or mirror.purpose == Mirror.Purpose.WATCH):
+            mirrors.start(bucket, cell, Mirror.Purpose.DROP)
+
+
+@operation
+def send_back(bucket_id: UUID, home: str, epoch: int) -> None:
+    """The home has gone back in time, so this copy merges into it before it follows it again."""
+    if not Bucket.objects.filter(pk=bucket_id).exists():
+        return
+    with roles.locked(bucket_id) as (bucket, role):
+        holding = Holding.objects.filter(pk=bucket_id, epoch=epoch, home=home)
+        if role in _FOLLOWERS and holding.update(ticket=None, sent_settings=None):
+            Mirror.objects.filter(bucket_id=bucket_id, cell=home).delete()
+            mirrors.start(bucket, home, Mirror.Purpose.MERGE, behind_since=clock.now())
+            roles.set_role(bucket, DIVERGED)
 
 
 @operation
@@ -80,10 +122,11 @@ def compare_versions(
     last: items.Row | None,
     fingerprints: dict[str, str],
     limit: int,
+    with_dates: bool = False,
 ) -> dict[str, Any]:
     """Which versions of a range differ, and which only this copy has."""
     rows = items.version_range(bucket_id, after, last, limit)
-    own = {row["id"]: items.fingerprint(row) for row in rows}
+    own = {row["id"]: items.fingerprint(row, with_date=with_dates) for row in rows}
     return {
         "different": [id_ for id_, theirs in fingerprints.items() if own.get(id_) != theirs],
         "extra": [(row["id"], row["key"]) for row in rows if row["id"] not in fingerprints],
@@ -100,10 +143,14 @@ def list_uploads(bucket_id: str, after: str, limit: int) -> list[tuple[str, str]
 
 
 @operation
-def complete_standby(bucket_id: UUID, ticket: str) -> None:
-    """The copy has everything, and may answer reads while its home is unreachable."""
+def complete_standby(bucket_id: UUID, ticket: str, leased: str = "") -> None:
+    """The copy has everything, and may answer reads while its home is unreachable.
+
+    `leased` names the lease service without which its home accepts no writes.
+    """
     with roles.locked(bucket_id) as (bucket, role):
-        if not Holding.objects.filter(pk=bucket_id, ticket=ticket).exists():
+        holding = Holding.objects.filter(pk=bucket_id, ticket=ticket)
+        if not holding.update(went_back=False, leased=leased):
             raise OperationAborted("Another run has taken over the mirror.")
         if role == INCOMING:
             roles.set_role(bucket, STANDBY)
@@ -117,8 +164,10 @@ def remove_copy(bucket_id: UUID, epoch: int | None) -> bool:
     with roles.locked(bucket_id) as (bucket, role):
         entry = NamespaceEntry.objects.filter(id=bucket_id).first()
         holding = Holding.objects.filter(pk=bucket_id).first()
-        if holding is None or (entry is None and role not in COPIES):
+        if holding is None or role == ORPHANED or (entry is None and role not in COPIES):
             return True
+        if entry is not None and entry.cell == membership.require().cell:
+            return True  # it is the home, or about to become that
         if epoch is not None and holding.epoch > epoch:
             return True  # it follows a later home by now
         if role not in _FOLLOWERS:
@@ -137,6 +186,11 @@ def end_watching(bucket_id: str, cell: str) -> None:
     Mirror.objects.filter(bucket_id=bucket_id, cell=cell, purpose=Mirror.Purpose.WATCH).delete()
 
 
+@operation
+def has_copy(bucket_id: str) -> bool:
+    return Bucket.objects.filter(pk=bucket_id).exists()
+
+
 def changed_here(bucket_id: str, rows: list[items.Row]) -> set[str]:
     """At a new home: the ids of those rows which a client has deleted or replaced since."""
     mirrors = Mirror.objects.filter(bucket_id=bucket_id).values("id")
@@ -150,6 +204,16 @@ def changed_here(bucket_id: str, rows: list[items.Row]) -> set[str]:
     if keys and Bucket.objects.filter(pk=bucket_id, versioning="Enabled").exists():
         keys = set()  # nothing replaces a null version there
     return {str(id_) for id_ in by_id} | {row["id"] for row in null_rows if row["key"] in keys}
+
+
+def _incarnation(bucket_id: str) -> str:
+    own = Holding.objects.get(pk=bucket_id).incarnation
+    return f"{statements.one('SELECT namespace_incarnation()')} {own}"
+
+
+def _enabled_keys(bucket_settings: Settings) -> list[str]:
+    keys = KmsKey.objects.filter(name__in=bucket_settings.get("disabled_keys", ()), enabled=True)
+    return [f"a disabled KMS key {key} (it is enabled there)" for key in keys.order_by("name")]
 
 
 def _create(bucket_settings: Settings) -> None:

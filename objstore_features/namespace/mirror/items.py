@@ -25,11 +25,17 @@ MUTABLE = (
 )  # fmt: skip
 _PART_FIELDS = ("number", "size", "etag", "checksums", "last_modified")
 
-# A version that is queued for another class counts as being in it.
+# A version that is queued for another class counts as being in it. Without `archive`, its class is
+# only a label or a storage policy.
 _VERSION = """(
     to_jsonb(v) - '{bucket_id, is_latest, storage_policy, tiering}'::text[] || jsonb_build_object(
         'storage_class', CASE WHEN v.tiering ? 'target' AND NOT v.tiering ? 'next_level'
-                              THEN v.tiering ->> 'target' ELSE v.storage_class END))::text"""
+                              THEN v.tiering ->> 'target' ELSE v.storage_class END,
+        'archive', CASE WHEN v.tiering ?| '{copy, target}'
+                         AND (NOT v.tiering ? 'level' OR v.tiering ? 'target')
+                         AND NOT v.tiering ? 'next_level'
+                        THEN jsonb_build_object('restored_until', v.tiering -> 'restored_until') END
+    ))::text"""
 _VERSIONS = f"""
 SELECT {_VERSION} FROM version v WHERE v.id = ANY (%s::uuid[]) AND (v.bucket_id = %s) IS TRUE
 """
@@ -52,6 +58,12 @@ ORDER BY id LIMIT %s
 """
 _HAVE_NULL = """
 SELECT k FROM unnest(%s::text[]) k WHERE EXISTS (SELECT FROM null_version(%s, k))
+"""
+_PREDECESSORS = """
+SELECT v.id, p.id, to_jsonb(p.superseded_at) #>> '{}' FROM version v, LATERAL (
+    SELECT id, superseded_at FROM version
+    WHERE bucket_id = v.bucket_id AND key = v.key AND rank > v.rank ORDER BY rank LIMIT 1) p
+WHERE v.id = ANY (%s::uuid[])
 """
 _POSITION_IN_SECOND = """
 SELECT count(*) FROM version WHERE bucket_id = %s AND key = %s AND rank > %s AND last_modified = %s
@@ -83,6 +95,14 @@ def keys_with_null_version(bucket_id: UUID, keys: Collection[str]) -> set[str]:
     return {key for (key,) in statements.rows(_HAVE_NULL, list(keys), bucket_id)} if keys else set()
 
 
+def add_dates(rows: dict[str, Row]) -> None:
+    """Give each row the times at which it and its predecessor became noncurrent, by their ids."""
+    for id_, row in rows.items():
+        row["dates"] = {id_: row["superseded_at"]} if row["superseded_at"] else {}
+    for id_, predecessor, at in statements.rows(_PREDECESSORS, list(rows)) if rows else ():
+        rows[str(id_)]["dates"][str(predecessor)] = at
+
+
 def ordinal_of(bucket_id: UUID, row: Row) -> int:
     """Its place among its key's versions of the same second, by which histories are merged."""
     if row["ordinal"] is not None:
@@ -96,8 +116,9 @@ def content(row: Row) -> list[Any]:
     return [*(row[name] for name in FIXED), (row["encryption"] or {}).get("id")]
 
 
-def fingerprint(row: Row) -> str:
+def fingerprint(row: Row, *, with_date: bool = False) -> str:
     described = [content(row), [row[name] for name in MUTABLE]]
+    described += [[row["superseded_at"]]] if with_date else []
     encoded = orjson.dumps(described, option=orjson.OPT_SORT_KEYS)
     return hashlib.blake2b(encoded, digest_size=16).hexdigest()
 

@@ -22,7 +22,8 @@ def start(bucket: Bucket, cell: str, purpose: str, **fields: Any) -> Mirror:
     tracking.start()
     Holding.objects.get_or_create(bucket_id=bucket.id)
     fields |= {"purpose": purpose, "last_error": ""}
-    new = {"bucket_name": bucket.name, "scan": tracking.FROM_THE_START} | fields
+    new: dict[str, Any] = {"bucket_name": bucket.name, "scan": tracking.FROM_THE_START}
+    new |= {"behind_since": bucket.created, "uses": {}} | fields
     mirror, _ = Mirror.objects.update_or_create(
         bucket_id=bucket.id,
         cell=cell,

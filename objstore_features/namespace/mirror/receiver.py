@@ -2,18 +2,19 @@
 
 With a ticket, the bucket here is a copy and is made equal to its home. Without one, this is the
 home and a former one merges: nothing that was written here is overwritten, and nothing that was
-deleted here comes back.
+deleted here comes back unless it is locked (sql/merge.sql).
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any, TypedDict
+from typing import Any, NotRequired, TypedDict
 from uuid import UUID, uuid5
 
+from buckets.models import Bucket
 from buckets.values import BucketView
-from objects.engine.writing import policy_of_new, tiering_of_new
+from objects.engine.writing import policy_of_new
 from objects.ingest.intake import Taken
 from objects.metadata.commits import Row as CommitRow
 from objects.metadata.found import Found
@@ -32,12 +33,20 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.io.streams import Body
 from objstore_core.base.names import new_id
-from objstore_features.namespace.mirror import copies, data, items, tracking
+from objstore_features.namespace.mirror import (
+    copies,
+    data,
+    items,
+    readability,
+    tombstones,
+    tracking,
+)
 from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.models import Mirror
 from objstore_features.namespace.transport.calls import operation
 
 _ATTEMPTS = 5
+_NO_COLUMNS = ("key", "archive", "dates")
 _STAGED = "SELECT number, id, size FROM part WHERE upload_id = %s ORDER BY number"
 
 
@@ -45,6 +54,8 @@ class Target(TypedDict):
     name: str
     bucket_id: str
     ticket: str | None
+    # In a merge: the sender's changes since then had not been sent.
+    unsent_since: NotRequired[str | None]
 
 
 @operation
@@ -72,7 +83,7 @@ async def offer_items(
                 await writer.remove(row)
             elif kind == "version" and await writer.update_version(row, known.get(row["id"])):
                 if row["storage_class"] in tiers:
-                    writer.require_tier(row["storage_class"])
+                    readability.require_same_tier(writer.bucket, row)
                 needed[row["id"]] = await writer.staged_numbers(row)
             elif kind == "upload":
                 needed[row["id"]] = await writer.update_upload(row, open_uploads.get(row["id"]))
@@ -154,17 +165,12 @@ class _Writer:
     def __init__(self, store: Store, target: Target, found: Found) -> None:
         assert found.bucket is not None
         self._store, self._target = store, target
-        self.found, self._bucket = found, found.bucket
+        self.found, self.bucket = found, found.bucket
         self._is_merging = target["ticket"] is None
 
     @classmethod
     async def open(cls, store: Store, target: Target) -> _Writer:
         return cls(store, target, await data.find(store, target["name"], target["bucket_id"]))
-
-    def require_tier(self, name: str) -> None:
-        """S3's own classes exist in every cell, but on the drives until they are registered."""
-        if not self._bucket.storage_class(name).is_remote:
-            raise InvalidRequest(f"That cell has no remote tier {name}. Add that first.")
 
     async def remove(self, gone: Row) -> None:
         if gone["kind"] == "upload":
@@ -182,8 +188,14 @@ class _Writer:
         elif own is not None:
             changes = {name: row[name] for name in items.MUTABLE if row[name] != own[name]}
             policy_of_new(self.found, row["storage_class"])
-            if changes:
-                await self.commit("amend", changes | {"id": row["id"], "key": row["key"]})
+            if "storage_class" in changes and readability.stays_on_drives(self.bucket, row):
+                changes["tiering"] = None
+            if changes or row.get("dates"):
+                named = {"id": row["id"], "key": row["key"], "dates": row.get("dates")}
+                await self.commit("amend", changes | named)
+            if until := readability.restored_until(row):
+                found = await data.find(self._store, self.bucket.name, self.bucket.id, row)
+                await readability.follow_restore(self._store, found, until)
         if own is None and row["is_marker"]:
             await self.commit("put", row | {"storage_policy": ""})
         return own is None and not row["is_marker"]
@@ -216,13 +228,13 @@ class _Writer:
         """The row with what each cell decides for itself."""
         return row | {
             "storage_policy": policy_of_new(self.found, row["storage_class"]),
-            "encryption": await data.import_key(self._store, self._bucket, row, data_key),
-            **tiering_of_new(self._bucket, row["storage_class"]),
+            "encryption": await data.import_key(self._store, self.bucket, row, data_key),
+            **readability.tiering_of(self.bucket, row),
         }
 
     def staging_id(self, row: Row) -> UUID:
         """Another version may later have the same id, but not the same content."""
-        return uuid5(self._bucket.id, f"{row['id']} {items.content(row)}")
+        return uuid5(self.bucket.id, f"{row['id']} {items.content(row)}")
 
     async def staged_numbers(self, row: Row) -> list[int]:
         if items.stored_size(row) <= items.PIECE_BYTES:
@@ -235,10 +247,13 @@ class _Writer:
     async def commit(
         self, action: str, row: Row, *, data: Body | None = None, policy: str = "", **extra: Any
     ) -> None:
-        body = {"bucket_id": self._bucket.id, "key": row["key"], "action": action, **extra}
-        body["row"] = {name: value for name, value in row.items() if name != "key"}
-        if not self._is_merging:
+        body = {"bucket_id": self.bucket.id, "key": row["key"], "action": action, **extra}
+        body["row"] = {name: value for name, value in row.items() if name not in _NO_COLUMNS}
+        if self._is_merging:
+            body["unsent_since"] = self._target.get("unsent_since")
+        else:
             body["ticket"] = self._target["ticket"]
+            body |= {"dates": row["dates"]} if row.get("dates") else {}
         if data is None:
             await self._commit(body, None)
             return
@@ -246,7 +261,7 @@ class _Writer:
             data,
             Draft(),
             policy=policy or row["storage_policy"],
-            ack=self._bucket.ack,
+            ack=self.bucket.ack,
             name=UUID(str(row["id"])),
         )
         try:
@@ -262,12 +277,11 @@ class _Writer:
             row = CommitRow("mirror", self.found, body["key"], body)
             if taken is not None:
                 body["extents"], row.fresh = taken.extents, taken.stored
-            outcome = await self._store.commits.commit(row, self._bucket.tenant_id)
-            # A lock that was set at the new home outweighs a delete at the former one.
-            if outcome.outcome in ("done", "locked"):
+            outcome = await self._store.commits.commit(row, self.bucket.tenant_id)
+            if outcome.outcome == "done":
                 return
             if outcome.outcome == "moved":
-                self.found = await data.find(self._store, self._bucket.name, self._bucket.id)
+                self.found = await data.find(self._store, self.bucket.name, self.bucket.id)
             elif outcome.outcome == "closed" and taken is not None and taken.may_append_again:
                 await taken.append_again()
             elif outcome.outcome == "superseded":
@@ -291,16 +305,21 @@ def _present(
     absent = [row for row in (*versions, *uploads) if row["id"] not in known | open_uploads]
     if target["ticket"] is not None or not absent:
         return known, open_uploads, set()
+    gone = [row for row in versions if row["id"] not in known]
+    verdicts = tombstones.staying_deleted(bucket_id, gone, target.get("unsent_since"))
     _catch_up()
-    return known, open_uploads, copies.changed_here(bucket_id, absent)
+    deleted = copies.changed_here(bucket_id, [row for row in absent if row["id"] not in verdicts])
+    return known, open_uploads, deleted | {id_ for id_, stays in verdicts.items() if stays}
 
 
 def _lost(bucket_id: str, absent: list[Row]) -> list[str]:
     _catch_up()
-    # After a gap deletes are unknown. The versions were safe before the bucket was opened here.
-    if Mirror.objects.filter(bucket_id=bucket_id, has_gaps=True).exists():
+    # Without either, deletes leave no tombstone, and the verification has ended once before.
+    is_versioned = Bucket.objects.filter(pk=bucket_id).exclude(versioning="").exists()
+    if not (is_versioned or Mirror.objects.filter(bucket_id=bucket_id).exists()):
         return []
-    deleted = copies.changed_here(bucket_id, absent)
+    deleted = {*copies.changed_here(bucket_id, absent)}
+    deleted.update(tombstones.find(bucket_id, [(row["id"], row["key"]) for row in absent]))
     return [row["id"] for row in absent if row["id"] not in deleted]
 
 

@@ -12,17 +12,18 @@ from uuid import UUID
 from django.db.models.functions import Now
 
 from buckets import control
-from buckets.directory import DIVERGED, FENCED, INCOMING, ROLE, STANDBY
-from buckets.models import Bucket, BucketDocument, NamespaceEntry
-from objstore_core.base import failpoints
+from buckets.directory import DIVERGED, FENCED, FORMER, INCOMING, ORPHANED, ROLE, STANDBY
+from buckets.models import ENABLED, Bucket, BucketDocument, NamespaceEntry
+from objstore_core.base import clock, failpoints
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
-from objstore_features.namespace.mirror import mirrors, settings
+from objstore_features.namespace.mirror import lag, mirrors, settings
 from objstore_features.namespace.models import Holding, Mirror
 
 # The role of a writable home.
 HOME = ""
 REMOVE_AT_ONCE = 500
+_CANDIDATES = (INCOMING, STANDBY, FORMER, DIVERGED)
 
 ACTIVATING = failpoints.declare(
     "namespace.activating", point="move", doc="The directory names the new home, which is not open."
@@ -63,28 +64,38 @@ def has_fence(bucket_id: UUID, fence: int) -> bool:
 
 
 def activate(entry: NamespaceEntry) -> None:
-    """Open a copy that the directory has made the home."""
+    """Open a copy that the directory has made the home, unless it may have lost a part."""
     ACTIVATING.hit()
     with locked(entry.id) as (bucket, role):
-        holding = Holding.objects.get(pk=bucket.id)
-        if role not in (INCOMING, STANDBY) or holding.epoch >= entry.epoch:
+        holding, own = Holding.objects.get(pk=bucket.id), Mirror.objects.filter(bucket_id=bucket.id)
+        if role not in _CANDIDATES or holding.epoch >= entry.epoch:
             return
-        Holding.objects.filter(pk=bucket.id).update(epoch=entry.epoch, ticket=None)
+        if holding.went_back or own.filter(state=Mirror.State.REMOVING).exists():
+            return
+        Holding.objects.filter(pk=bucket.id).update(
+            epoch=entry.epoch, ticket=None, lacks="", leased="", home_settings=None
+        )
         Bucket.objects.filter(pk=bucket.pk).update(region=entry.region)
+        own.exclude(purpose=Mirror.Purpose.DROP).delete()
         set_role(bucket, HOME)
         settings.resume(bucket)
         # The tenant's usage in this cell now includes the bucket.
         statements.changed(
             "DELETE FROM quota_bound WHERE id IN (%s, %s)", bucket.tenant_id, bucket.id
         )
+        former = entry.failed_from or holding.home
         standby = entry.failed_from or holding.home_standby
         if standby == entry.cell:
             standby = holding.home
+        if role == FORMER or bucket.versioning != ENABLED:
+            standby = ""
         if standby:
-            mirrors.start(bucket, standby, Mirror.Purpose.STANDBY)
-        if holding.home != standby:
-            mirrors.start(bucket, holding.home, Mirror.Purpose.WATCH)
-        about: dict[str, Any] = {"tenant_id": bucket.tenant_id, "former_home": holding.home}
+            ignores_ties = (holding.home_settings or {}).get("ignores_ties") or False
+            fields = {"ignores_ties": ignores_ties, "behind_since": clock.now()}
+            mirrors.start(bucket, standby, Mirror.Purpose.STANDBY, **fields)
+        if former != standby:
+            mirrors.start(bucket, former, Mirror.Purpose.WATCH)
+        about: dict[str, Any] = {"tenant_id": bucket.tenant_id, "former_home": former}
         audit.record("system", "bucket.activate", bucket.name, **about)
 
 
@@ -93,15 +104,32 @@ def diverge(entry: NamespaceEntry) -> None:
     with locked(entry.id) as (bucket, role):
         if role in (INCOMING, STANDBY) or mirrors.epoch_of(bucket.id) >= entry.epoch:
             return
-        others = Mirror.objects.filter(bucket_id=bucket.id).exclude(cell=entry.cell)
+        own = Mirror.objects.filter(bucket_id=bucket.id)
+        since = lag.lacks_since(bucket.id)
+        unsent = [since.get(one.id) or clock.now() for one in own] or [bucket.created]
+        others = own.exclude(cell=entry.cell)
         others.exclude(purpose=Mirror.Purpose.MOVE).delete()
         for abandoned_move in others:
             mirrors.drop_other_copy(abandoned_move)
-        mirrors.start(bucket, entry.cell, Mirror.Purpose.MERGE, keeps_copy=False)
+        own.update(leased="", went_back=False)
+        mirrors.start(
+            bucket, entry.cell, Mirror.Purpose.MERGE, keeps_copy=False, behind_since=min(unsent)
+        )
         Holding.objects.filter(pk=bucket.id).update(epoch=entry.epoch, home=entry.cell)
         set_role(bucket, DIVERGED)
         settings.suspend(bucket)
         audit.record("system", "bucket.diverge", bucket.name, tenant_id=bucket.tenant_id)
+
+
+def orphan(bucket_id: UUID) -> None:
+    """Close a home whose bucket was deleted or has moved away. An operator decides about it."""
+    with locked(bucket_id) as (bucket, role):
+        if role in (HOME, FENCED):
+            Holding.objects.get_or_create(pk=bucket_id)
+            Mirror.objects.filter(bucket_id=bucket_id).delete()
+            set_role(bucket, ORPHANED)
+            settings.suspend(bucket)
+            audit.record("system", "bucket.orphan", bucket.name, tenant_id=bucket.tenant_id)
 
 
 def remove_some(bucket_id: UUID, roles: tuple[str, ...]) -> bool:

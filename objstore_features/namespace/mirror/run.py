@@ -6,23 +6,36 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from contextlib import suppress
+from datetime import timedelta
 from typing import Any
 
 from django.db.models import Count, Q, Sum
+from django.db.models.functions import Now
 
 from buckets.directory import DIVERGED, FENCED, FORMER, INCOMING
 from buckets.models import Bucket, NamespaceEntry
 from objstore_core.base import failpoints
-from objstore_core.base.errors import InvalidBucketState, OperationAborted
+from objstore_core.base.errors import (
+    CellUnavailable,
+    InvalidBucketState,
+    NoSuchBucket,
+    OperationAborted,
+    OperationNotImplemented,
+    StoreError,
+)
 from objstore_core.base.observability import metrics
 from objstore_features.namespace import membership, reconcile
-from objstore_features.namespace.directory import names
+from objstore_features.namespace.directory import names, terms
+from objstore_features.namespace.failover import leases
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import (
+    comparison,
     copies,
     mirrors,
     roles,
     settings,
+    settings_merge,
     tracking,
     verification,
 )
@@ -39,6 +52,8 @@ FENCES_S = (3.0, 3.0, 6.0, 12.0)
 # It sets the fence only when no more than this is left to send.
 _FENCE_ITEMS, _FENCE_BYTES = 100, 32 << 20
 _CATCH_UP_S = 5.0
+_INTERRUPTED = "The move was interrupted, and starts its last step again."
+_BACKLOG = "The bucket was not switched yet, because its replication has a backlog."
 
 FENCING = failpoints.declare(
     "namespace.fenced",
@@ -59,6 +74,8 @@ REMOVING = failpoints.declare(
 def steps(mirror: Mirror, timeouts: int) -> Iterator[None]:
     """`TimeoutError` if a move's last step is too slow, as it was `timeouts` times before."""
     here = membership.require()
+    if not terms.check_history(here):
+        raise CellUnavailable(f"The cell {mirror.cell} is unreachable. Try again later.")
     if mirror.purpose == Purpose.DROP:
         yield from _drop(here, mirror)
     elif not Bucket.objects.filter(pk=mirror.bucket_id).exists():
@@ -75,10 +92,11 @@ def _follow(here: Membership, mirror: Mirror) -> Iterator[None]:
     sender = Sender(here, mirror, mirror.cell, merges=False)
     yield from _send_all(sender)
     entry = NamespaceEntry.objects.filter(id=mirror.bucket_id, standby=mirror.cell)
-    if mirror.state == State.COPYING or not entry.exists():
-        sender.call(
-            copies.complete_standby, bucket_id=mirror.bucket_id, ticket=sender.target["ticket"]
-        )
+    is_due = mirror.state == State.COPYING or not sender.is_standby or not entry.exists()
+    if is_due and not sender.is_withheld:
+        leased = leases.bind(here, mirror) if sender.protocol > 1 else {}
+        ticket = sender.target["ticket"]
+        sender.call(copies.complete_standby, bucket_id=mirror.bucket_id, ticket=ticket, **leased)
         calls.call_directory(
             here, names.set_standby, **_identity(here, mirror), standby=mirror.cell
         )
@@ -96,15 +114,37 @@ def _merge(here: Membership, mirror: Mirror) -> Iterator[None]:
             "The bucket was deleted before this copy could be merged. Open the copy under another"
             " name with `objstore namespace resolve`."
         )
+    if entry.cell == here.cell:
+        raise OperationAborted("This copy is about to become the home.")
     sender = Sender(here, mirror, entry.cell, merges=True)
+    if roles.role_of(mirror.bucket_id) == DIVERGED:
+        yield from _send_unmerged(sender)
+    if roles.role_of(mirror.bucket_id) != DIVERGED:
+        with suppress(OperationNotImplemented, NoSuchBucket):
+            sender.call(copies.end_merging, bucket_id=mirror.bucket_id, cell=here.cell)
+        Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MERGE).delete()
+
+
+def _send_unmerged(sender: Sender) -> Iterator[None]:
+    mirror = sender.mirror
+    sender.target["unsent_since"] = (mirror.behind_since or mirror.created).isoformat()
+    sender.begin()
+    holdings = Holding.objects.filter(pk=mirror.bucket_id)
+    holding = holdings.get()
+    if sender.protocol > 1 and (holding.sent_settings or holding.home_settings):
+        sender.call(
+            settings_merge.merge_settings,
+            cell=sender.here.cell,
+            theirs=sender.export_settings(),
+            sent=holding.sent_settings,
+            received=holding.home_settings,
+        )
+        holdings.update(sent_settings=None, home_settings=None, replication_deletes=None)
     yield from _send_all(sender)
     with roles.locked(mirror.bucket_id) as (bucket, role):
-        is_complete = Mirror.objects.filter(
-            pk=mirror.pk, purpose=Purpose.MERGE, scan__isnull=True
-        ).exists()
-        if is_complete and role == DIVERGED and not sender.pending.exists():
+        rows = Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MERGE, scan__isnull=True)
+        if rows.exists() and role == DIVERGED and not sender.pending.exists():
             roles.set_role(bucket, INCOMING)
-            mirror.delete()
 
 
 def _drop(here: Membership, mirror: Mirror) -> Iterator[None]:
@@ -125,6 +165,9 @@ def _drop(here: Membership, mirror: Mirror) -> Iterator[None]:
 
 def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
     if mirror.state in (State.COPYING, State.FOLLOWING):
+        if mirror.cell not in here.cells:
+            mirror.delete()
+            return
         with roles.locked(mirror.bucket_id) as (bucket, role):
             if role == FENCED:  # by a run that was killed
                 roles.set_role(bucket, roles.HOME)
@@ -150,7 +193,7 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 
 def _send_all(sender: Sender) -> Iterator[None]:
     sender.begin()
-    yield from sender.steps()
+    yield from comparison.steps(sender)
     if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
         raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
 
@@ -158,6 +201,10 @@ def _send_all(sender: Sender) -> Iterator[None]:
 def _require_settings(sender: Sender) -> None:
     if sender.missing:
         raise InvalidBucketState(f"The cell {sender.cell} lacks {', '.join(sender.missing)}.")
+    if sender.ties:
+        raise InvalidBucketState(
+            f"A copy in {sender.cell} would not behave like the bucket: {'; '.join(sender.ties)}."
+        )
 
 
 def _is_nearly_done(sender: Sender) -> bool:
@@ -176,17 +223,23 @@ def _close(sender: Sender, fence_s: float) -> None:
         if role != roles.HOME:
             raise OperationAborted("The bucket's home has changed meanwhile.")
         fence, fenced_at = roles.set_role(bucket, FENCED), time.monotonic()
+        # The same deadline ends the fence of a worker that has died or hangs.
+        until = Now() + timedelta(seconds=fence_s)
+        Mirror.objects.filter(pk=mirror.pk).update(fenced_until=until)
     try:
         FENCING.hit()
         _send_the_rest(sender, fenced_at + fence_s)
         with roles.locked(mirror.bucket_id) as (bucket, _):
             ready = Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MOVE, scan__isnull=True)
             if not (roles.has_fence(bucket.id, fence) and ready.update(state=State.SWITCHING)):
-                raise OperationAborted("The move was interrupted, and starts its last step again.")
+                raise OperationAborted(_INTERRUPTED)
             roles.set_role(bucket, FORMER)
         mirror.state = State.SWITCHING
-    except BaseException:
+    except BaseException as error:
+        is_late = time.monotonic() >= fenced_at + fence_s or not roles.has_fence(bucket.id, fence)
         roles.lift_fence(mirror.bucket_id, fence)
+        if is_late and isinstance(error, StoreError) and error.message != _BACKLOG:
+            raise TimeoutError from error
         raise
     finally:
         metrics.namespace_fence.observe(time.monotonic() - fenced_at)
@@ -202,15 +255,14 @@ def _send_the_rest(sender: Sender, deadline: float) -> None:
         if sender.pending.exclude(kind=PendingItem.SETTINGS).exists():
             sender.send_batch()
         elif is_replicated:
-            sender.begin()  # the last settings, and proof that the copy is still the same one
+            # The last settings, and proof that the copy is still the same one.
+            sender.begin(is_final=True)
             _require_settings(sender)
             return
         else:
             time.sleep(0.05)
     if backlog.exists():
-        raise OperationAborted(
-            "The bucket was not switched yet, because its replication has a backlog."
-        )
+        raise OperationAborted(_BACKLOG)
     raise TimeoutError
 
 
@@ -225,8 +277,10 @@ def _switch(here: Membership, mirror: Mirror) -> None:
             or not Mirror.objects.filter(pk=mirror.pk, state=State.SWITCHING).exists()
         ):
             raise OperationAborted("Another run has finished the switch.")
+        if entry and entry["cell"] == here.cell and entry["epoch"] > identity["epoch"]:
+            raise OperationAborted("This copy is about to become the home again.")
         if entry is None or entry["id"] != str(bucket.id) or entry["cell"] == here.cell:
-            # A new directory has not heard of the bucket yet.
+            # A new directory has not heard of the bucket yet, or the other cell was removed.
             roles.set_role(bucket, roles.HOME)
             _set_state(mirror, State.COPYING)
         elif entry["cell"] != mirror.cell or mirror.keeps_copy:
@@ -241,10 +295,15 @@ def _switch(here: Membership, mirror: Mirror) -> None:
 
 
 def _verify(here: Membership, mirror: Mirror) -> Iterator[None]:
-    sender, rows = (
-        Sender(here, mirror, mirror.cell, merges=True),
-        Mirror.objects.filter(pk=mirror.pk),
-    )
+    entry = NamespaceEntry.objects.filter(id=mirror.bucket_id).first()
+    if entry is None:
+        raise InvalidBucketState(
+            "The bucket was deleted or forgotten before its move was verified. Open or remove this"
+            " copy with `objstore namespace resolve`."
+        )
+    # The new home may have failed over to its standby since.
+    home = mirror.cell if entry.cell == here.cell else entry.cell
+    sender, rows = Sender(here, mirror, home, merges=True), Mirror.objects.filter(pk=mirror.pk)
     sender.begin()
     # These are the changes of the switch itself. Only what is found missing is sent from here on.
     tracking.record_changes()
@@ -254,6 +313,9 @@ def _verify(here: Membership, mirror: Mirror) -> Iterator[None]:
         position = verification.verify_page(sender, position)
         rows.update(scan=position)
         yield
+    position = comparison.reads_since(mirror.created)
+    while position := comparison.send_side_table(sender, position):
+        pass
     sender.call(copies.end_watching, bucket_id=mirror.bucket_id, cell=here.cell)
     _set_state(mirror, State.REMOVING)
 

@@ -1,4 +1,4 @@
-"""One run of a mirror: sends its pending items, and compares the two copies a page at a time.
+"""One run of a mirror: sends the bucket's settings and its pending items.
 
 An item is sent as it is when its turn comes, so the order of items does not matter.
 """
@@ -6,48 +6,54 @@ An item is sent as it is when its turn comes, so the order of items does not mat
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Iterable, Iterator
+from collections.abc import Awaitable, Iterable
 from contextlib import aclosing
 from datetime import timedelta
 from typing import Any
-from uuid import UUID
 
 from django.db import transaction
 from django.db.models import F, Q, QuerySet
 
 from buckets.models import Bucket
+from buckets.values import BucketView
 from objects import blocking
 from objects.store import Store
 from objstore_core.base import clock, failpoints
 from objstore_core.base.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
+from objstore_core.kms.models import KmsKey
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import (
     copies,
     data,
     items,
+    large_objects,
     mirrors,
+    readability,
     receiver,
     settings,
+    settings_merge,
+    ties,
+    tombstones,
     tracking,
 )
 from objstore_features.namespace.mirror.items import Row
-from objstore_features.namespace.models import Mirror, PendingItem
+from objstore_features.namespace.mirror.settings import Settings
+from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 
 BATCH_ITEMS = 200
 BATCH_BYTES = 256 << 20
-SCAN_PAGE = 1000
 RETRY_AFTER = timedelta(seconds=15)
 _AT_ONCE = 16
 _LARGE_AT_ONCE = 2
 _LARGE_BYTES = 1 << 20
 _MAX_PIECES = 10_000
-_NO_ID = str(UUID(int=0))
 _ADD = """
-INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size)
-SELECT %s, id, %s, key, size FROM unnest(%s::uuid[], %s::text[], %s::bigint[]) AS x (id, key, size)
+INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size, since)
+SELECT %s, id, %s, key, size, coalesce((SELECT last_modified FROM version WHERE id = x.id), now())
+FROM unnest(%s::uuid[], %s::text[], %s::bigint[]) AS x (id, key, size)
 ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1
 """
 _DONE = """
@@ -64,10 +70,13 @@ class Sender:
     """A batch raises `TimeoutError` after `timeout_s`, or else lasts while the other cell lives."""
 
     def __init__(self, here: Membership, mirror: Mirror, cell: str, *, merges: bool) -> None:
-        self.here, self.mirror, self.cell, self._merges = here, mirror, cell, merges
+        self.here, self.mirror, self.cell, self.merges = here, mirror, cell, merges
         self.timeout_s: float | None = None
         # What the other cell lacks for the bucket's settings.
         self.missing: list[str] = []
+        self.ties: list[str] = []
+        # What the other cell says of itself and its copy.
+        self.protocol, self.is_standby, self.is_withheld = 1, False, False
         self._broken: StoreError | None = None
         self.target = receiver.Target(
             name=mirror.bucket_name, bucket_id=str(mirror.bucket_id), ticket=None
@@ -83,35 +92,21 @@ class Sender:
             self.here, self.cell, operation.__name__, timeout_s=timeout_s, **arguments
         )
 
-    def begin(self) -> None:
+    def begin(self, *, is_final: bool = False) -> None:
         """Send the settings, and take the ticket. A copy that may have lost data is compared."""
         changed = list(self.pending.filter(kind=PendingItem.SETTINGS))
-        if self._merges:
+        if self.merges:
             answer = self.call(copies.begin_merging, bucket_id=self.mirror.bucket_id)
         else:
-            standby = mirrors.standby_of(self.mirror.bucket_id)
-            answer = self.call(
-                copies.begin_mirroring,
-                home=self.here.cell,
-                epoch=mirrors.epoch_of(self.mirror.bucket_id),
-                standby=standby.cell if standby else "",
-                bucket_settings=settings.export(Bucket.objects.get(pk=self.mirror.bucket_id)),
-            )
+            answer = self._begin_mirroring(is_final)
         self.target["ticket"], self.missing = answer["ticket"], answer["missing"]
+        self.protocol = answer.get("protocol", 1)
         self._finish(changed)
         rows = Mirror.objects.filter(pk=self.mirror.pk)
         if self.mirror.state != Mirror.State.VERIFYING:
             rows.exclude(peer_incarnation=answer["incarnation"]).update(
-                peer_incarnation=answer["incarnation"], scan=tracking.FROM_THE_START
+                peer_incarnation=answer["incarnation"], **tracking.comparing_again()
             )
-
-    def steps(self) -> Iterator[None]:
-        """Until the comparison is over, and one batch has held all that was due."""
-        while True:
-            is_backlog_empty = self.send_batch()
-            if is_backlog_empty and not self._compare_page():
-                return
-            yield
 
     def send_batch(self) -> bool:
         """Whether it was all that was due."""
@@ -131,10 +126,12 @@ class Sender:
     def add(self, kind: str, entries: Iterable[tuple[str, str, int]]) -> None:
         """Make items pending, each given as id, key and size."""
         if unique := {entry[0]: entry for entry in entries}.values():
-            statements.changed(_ADD, self.mirror.id, kind, *map(list, zip(*unique, strict=True)))
+            columns = map(list, zip(*unique, strict=True))
+            statements.changed(_ADD, self.mirror.id, kind, *columns)
 
     def _send(self, batch: list[PendingItem]) -> None:
         versions, uploads, gone = self._read(batch)
+        self.note_uses(versions)
         failed = blocking.call(self._transfer, versions, uploads, gone)
         SENT.hit()
         self._finish([item for item in batch if str(item.item_id) not in failed])
@@ -153,8 +150,14 @@ class Sender:
             versions = items.versions(bucket_id, [i.item_id for i in batch if i.kind == i.VERSION])
             uploads = items.uploads(bucket_id, [i.item_id for i in batch if i.kind == i.UPLOAD])
             absent = [i for i in batch if str(i.item_id) not in versions | uploads]
+            if self.merges:
+                # This cell's jobs did not know what was written at the home, which decides again.
+                by_job = tombstones.find(bucket_id, [(str(i.item_id), i.key) for i in absent])
+                absent = [i for i in absent if not by_job.get(str(i.item_id))]
+            else:
+                items.add_dates(versions)
             with_null = items.keys_with_null_version(bucket_id, {item.key for item in absent})
-            for row in versions.values() if self._merges else ():
+            for row in versions.values() if self.merges else ():
                 row["ordinal"] = items.ordinal_of(bucket_id, row)
         gone = [
             {
@@ -189,12 +192,16 @@ class Sender:
         async with asyncio.timeout(self.timeout_s):
             await asyncio.gather(*(attempt(row, 0, add_key(row)) for row in uploads))
             uploads = [row for row in uploads if row["id"] not in failed]
+            bucket = (await data.find(store, self.target["name"], self.target["bucket_id"])).bucket
+            assert bucket is not None
+            for row in versions:
+                readability.describe(bucket, row)
             answer = await self._call(
                 receiver.offer_items,
                 versions=versions,
                 uploads=uploads,
                 gone=gone,
-                tiers=await self._needed_tiers(store),
+                tiers=self._needed_tiers(bucket),
             )
             failed |= answer["failed"]
             needed = answer["needed"]
@@ -215,12 +222,10 @@ class Sender:
             raise self._broken
         return failed
 
-    async def _needed_tiers(self, store: Store) -> list[str]:
+    def _needed_tiers(self, bucket: BucketView) -> list[str]:
         """A move must not empty an archive onto drives. A standby or a merge saves data anyhow."""
-        if self._merges or self.mirror.purpose != Mirror.Purpose.MOVE:
+        if self.merges or self.mirror.purpose != Mirror.Purpose.MOVE:
             return []
-        bucket = (await data.find(store, self.target["name"], self.target["bucket_id"])).bucket
-        assert bucket is not None
         return [name for name, found in bucket.storage_classes.items() if found.is_remote]
 
     async def _call(self, operation: Any, **arguments: Any) -> Any:
@@ -270,46 +275,50 @@ class Sender:
         if sent:
             statements.changed(_DONE, [item.id for item in sent], [item.changes for item in sent])
 
-    def _compare_page(self) -> bool:
-        """Make the differences of one page pending. False if no comparison is due."""
-        rows = Mirror.objects.filter(pk=self.mirror.pk)
-        position = rows.values_list("scan", flat=True).first()
-        if position is None or self.mirror.state == Mirror.State.VERIFYING:
-            return False
-        following = (
-            self._compare_uploads(position)
-            if "upload" in position
-            else self._compare_versions(position)
-        )
-        finished = {} if following else {"scanned": clock.now()}
-        rows.filter(scan=position).update(scan=following, **finished)
-        return True
+    def note_uses(self, rows: list[Row]) -> None:
+        """Remember the KMS keys and the segment containers that these versions need."""
+        mirror = self.mirror
+        found = {
+            "keys": {name for row in rows if (name := (row["encryption"] or {}).get("key"))},
+            "containers": large_objects.containers_of(mirror.bucket_name, mirror.bucket_id, rows),
+        }
+        known = mirror.uses or {}
+        if mirror.uses is None or any(names - {*known.get(of, ())} for of, names in found.items()):
+            mirror.uses = {of: sorted({*known.get(of, ()), *found[of]}) for of in found}
+            Mirror.objects.filter(pk=mirror.pk).update(uses=mirror.uses)
+            self.add(PendingItem.SETTINGS, [(str(mirror.bucket_id), "", 0)])
 
-    def _compare_versions(self, after: Row) -> Row:
-        own = items.version_range(self.mirror.bucket_id, after, None, SCAN_PAGE)
-        last = {"key": own[-1]["key"], "rank": own[-1]["rank"]} if len(own) == SCAN_PAGE else None
+    def export_settings(self) -> Settings:
+        bucket, uses = Bucket.objects.get(pk=self.mirror.bucket_id), self.mirror.uses or {}
+        exported = settings.export(bucket)
+        disabled = KmsKey.objects.filter(name__in=uses.get("keys", ()), enabled=False)
+        exported["disabled_keys"] = list(disabled.values_list("name", flat=True))
+        exported["ties"] = ties.of_cdn(bucket)
+        if self.mirror.purpose == Mirror.Purpose.STANDBY and not self.mirror.ignores_ties:
+            exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
+        if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
+            exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
+        return exported
+
+    def _begin_mirroring(self, is_final: bool) -> Any:
+        mirror, rows = self.mirror, Mirror.objects.filter(pk=self.mirror.pk)
+        home = {"home": self.here.cell, "epoch": mirrors.epoch_of(mirror.bucket_id)}
+        if rows.filter(went_back=True).exists():
+            self.call(copies.send_back, bucket_id=mirror.bucket_id, **home)
+            rows.update(went_back=False, **tracking.comparing_again())
+        standby, exported = mirrors.standby_of(mirror.bucket_id), self.export_settings()
+        exported["ignores_ties"] = standby is not None and standby.ignores_ties
+        if is_final and (compared := rows.filter(scan__isnull=True).first()):
+            exported["compared"] = compared.peer_incarnation
         answer = self.call(
-            copies.compare_versions,
-            bucket_id=self.mirror.bucket_id,
-            after=after,
-            last=last,
-            fingerprints={row["id"]: items.fingerprint(row) for row in own},
-            limit=2 * SCAN_PAGE,
+            copies.begin_mirroring,
+            **home,
+            standby=standby.cell if standby else "",
+            bucket_settings=exported,
         )
-        different = set(answer["different"])
-        entries = [(row["id"], row["key"], row["size"]) for row in own if row["id"] in different]
-        if not self._merges:
-            entries += [(id_, key, 0) for id_, key in answer["extra"]]
-        self.add(PendingItem.VERSION, entries)
-        stopped_at: Row | None = None if self._merges else answer["stopped_at"]
-        return stopped_at or last or {"upload": _NO_ID}
-
-    def _compare_uploads(self, position: Row) -> Row | None:
-        """Every open upload of either side is offered, which sends only the parts that differ."""
-        page = {"bucket_id": self.mirror.bucket_id, "after": position["upload"], "limit": SCAN_PAGE}
-        sides = [items.upload_ids(**page)]
-        if not self._merges:
-            sides.append(self.call(copies.list_uploads, **page))
-        self.add(PendingItem.UPLOAD, [(id_, key, 0) for side in sides for id_, key in side])
-        ends = [side[-1][0] for side in sides if len(side) == SCAN_PAGE]
-        return {"upload": min(ends)} if ends else None
+        self.ties, self.is_withheld = exported["ties"], answer.get("is_withheld", False)
+        self.is_standby = answer.get("is_standby", True)
+        if standby == mirror:
+            sent = settings_merge.digests(exported)
+            Holding.objects.filter(pk=mirror.bucket_id).update(sent_settings=sent)
+        return answer

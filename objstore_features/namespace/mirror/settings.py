@@ -31,7 +31,7 @@ from objstore_features.events.models import EventTarget
 from objstore_features.inventory.models import InventoryReport
 from objstore_features.namespace.directory import arns
 from objstore_features.namespace.models import Holding
-from objstore_features.replication.models import Link, Remote
+from objstore_features.replication.models import Link, Remote, Transfer
 from objstore_features.replication.peers import claims
 from objstore_features.replication.transfers import backlog, links
 
@@ -41,12 +41,14 @@ _COLUMNS = (
     "id", "name", "tenant_id", "container_name", "versioning", "ack", "object_lock", "legacy_acls",
     "quota_bytes", "quota_objects", "rate_limit", "created",
 )  # fmt: skip
-_DORMANT_KINDS = frozenset(
+DORMANT_KINDS = frozenset(
     {"lifecycle", "version_retention", "notification", "replication", "logging",
      "intelligent_tiering"}
 )  # fmt: skip
 _POLICY = BucketPolicy.KIND
-_INVENTORY = "inventory_reports"
+INVENTORY = "inventory_reports"
+# With more of replication's deletes waiting, a standby counts as incomplete.
+MAX_DELETES = 1000
 _REPORT_COLUMNS = ("id", "name", "settings", "destination_tenant_id", "last_started")
 _KEY_COLUMNS = ("id", "tenant_id", "slot", "access_key_id", "user_id")
 
@@ -56,15 +58,18 @@ def export(bucket: Bucket) -> Settings:
     principals.hold_arns()
     documents = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
     keys = TempUrlKey.objects.filter(bucket=bucket).values(*_KEY_COLUMNS, "secret")
-    waiting = Holding.objects.filter(pk=bucket.id).values_list("dormant", flat=True).first() or {}
+    holding = Holding.objects.filter(pk=bucket.id).first() or Holding()
     return {
+        "revision": bucket.revision,
+        "changed": {row.kind: row.changed.timestamp() for row in bucket.documents.defer("body")},
+        "replication_deletes": _waiting_deletes(bucket, holding),
         "bucket": {name: getattr(bucket, name) for name in _COLUMNS},
         "storage_policy": control.FOLLOW_DEFAULT
         if bucket.follows_default
         else bucket.storage_policy,
-        "documents": {kind: body for kind, body in documents.items() if kind not in _DORMANT_KINDS},
+        "documents": {kind: body for kind, body in documents.items() if kind not in DORMANT_KINDS},
         "principals": arns.bindings_of(policy) if (policy := documents.get(_POLICY)) else None,
-        "dormant": waiting | _active(bucket),
+        "dormant": holding.dormant | _active(bucket),
         "temp_url_keys": [
             key | {"secret": open_key(key["id"], key["secret"]).hex()} for key in keys
         ],
@@ -87,21 +92,31 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     bucket.documents.filter(kind__in=present.keys() - documents.keys()).delete()
     for kind, body in documents.items():
         if present.get(kind) != body:
-            _put_document(bucket, kind, body)
+            put_document(bucket, kind, body)
     keys = TempUrlKey.objects.filter(bucket=bucket)
     keys.exclude(id__in=[key["id"] for key in settings["temp_url_keys"]]).delete()
     for key in settings["temp_url_keys"]:
         sealed = seal_key(key["id"], bytes.fromhex(key["secret"]))
         keys.get_or_create(id=key["id"], defaults=key | {"secret": sealed, "bucket": bucket})
-    Holding.objects.filter(pk=bucket.id).update(dormant=settings["dormant"])
+    Holding.objects.filter(pk=bucket.id).update(
+        dormant=settings["dormant"],
+        home_settings={
+            name: settings.get(name) for name in ("revision", "changed", "ignores_ties")
+        },
+        replication_deletes=settings.get("replication_deletes") or None,
+    )
 
 
 def suspend(bucket: Bucket) -> None:
     """At a home that stops being one."""
     backlog.lock()
     holding = Holding.objects.get(pk=bucket.id)
-    Holding.objects.filter(pk=bucket.id).update(dormant=holding.dormant | _active(bucket))
-    bucket.documents.filter(kind__in=_DORMANT_KINDS).delete()
+    Holding.objects.filter(pk=bucket.id).update(
+        dormant=holding.dormant | _active(bucket),
+        replication_deletes=_waiting_deletes(bucket, holding) or None,
+    )
+    Bucket.objects.filter(pk=bucket.pk, needs_lease=True).update(needs_lease=None)
+    bucket.documents.filter(kind__in=DORMANT_KINDS).delete()
     InventoryReport.objects.filter(bucket=bucket).delete()
     Link.objects.filter(bucket=bucket).delete()
 
@@ -110,7 +125,7 @@ def resume(bucket: Bucket) -> None:
     """At a new home. A setting that needs something which this cell lacks stays dormant."""
     dormant, waiting = Holding.objects.get(pk=bucket.id).dormant, {}
     for kind, body in dormant.items():
-        if kind == _INVENTORY:
+        if kind == INVENTORY:
             for report in body:
                 named = {"bucket": bucket, "name": report.pop("name")}
                 InventoryReport.objects.get_or_create(**named, defaults=report)
@@ -123,7 +138,27 @@ def resume(bucket: Bucket) -> None:
                 _wake(bucket, kind, body)
             except StoreError:  # another tenant of this cell replicates to that destination
                 waiting[kind] = body
-    Holding.objects.filter(pk=bucket.id).update(dormant=waiting)
+    holdings = Holding.objects.filter(pk=bucket.id)
+    holdings.update(dormant=waiting)
+    if ReplicationConfiguration.KIND not in waiting:
+        queue_deletes(bucket, holdings.get().replication_deletes or [])
+        holdings.update(replication_deletes=None)
+
+
+def queue_deletes(bucket: Bucket, deletes: list[list[Any]]) -> None:
+    """Those that a former home's replication had not sent. The rest follows from the versions."""
+    by_destination = {link.destination: link for link in Link.objects.filter(bucket=bucket)}
+    Transfer.objects.bulk_create(
+        Transfer(
+            link=by_destination[destination],
+            action=Transfer.Action.DELETE,
+            key=key,
+            version_id=version_id,
+            is_marker=is_marker,
+        )
+        for destination, key, version_id, is_marker in deletes
+        if destination in by_destination
+    )
 
 
 def missing(tenant_id: UUID, documents: dict[str, Any]) -> list[str]:
@@ -159,18 +194,25 @@ def _missing_for(tenant_id: UUID, kind: str, body: Any) -> Iterator[str]:
             yield f"a storage class of the lifecycle rules ({error.message})"
 
 
+def _waiting_deletes(bucket: Bucket, holding: Holding) -> list[list[Any]]:
+    rows = Transfer.objects.filter(link__bucket=bucket, action=Transfer.Action.DELETE)
+    found = rows.order_by("id").values_list("link__destination", "key", "version_id", "is_marker")
+    own = [[to, key, str(id_), is_marker] for to, key, id_, is_marker in found[:MAX_DELETES]]
+    return [*(holding.replication_deletes or ()), *own]
+
+
 def _active(bucket: Bucket) -> dict[str, Any]:
     found: dict[str, Any] = dict(
-        bucket.documents.filter(kind__in=_DORMANT_KINDS).values_list("kind", "body")
+        bucket.documents.filter(kind__in=DORMANT_KINDS).values_list("kind", "body")
     )
     reports = [
         {name: value if name == "settings" else value and str(value) for name, value in row.items()}
         for row in InventoryReport.objects.filter(bucket=bucket).values(*_REPORT_COLUMNS)
     ]
-    return found | ({_INVENTORY: reports} if reports else {})
+    return found | ({INVENTORY: reports} if reports else {})
 
 
-def _put_document(bucket: Bucket, kind: str, body: str) -> None:
+def put_document(bucket: Bucket, kind: str, body: str) -> None:
     BucketDocument.objects.update_or_create(
         bucket=bucket, kind=kind, defaults={"body": body, "changed": Now()}
     )
@@ -178,7 +220,7 @@ def _put_document(bucket: Bucket, kind: str, body: str) -> None:
 
 @transaction.atomic
 def _wake(bucket: Bucket, kind: str, body: str) -> None:
-    _put_document(bucket, kind, body)
+    put_document(bucket, kind, body)
     if kind == ReplicationConfiguration.KIND:
         _link(bucket, ReplicationConfiguration.loads(body))
 

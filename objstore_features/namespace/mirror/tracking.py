@@ -6,6 +6,7 @@ import time
 from typing import Any
 
 from django.db import transaction
+from django.db.models.functions import Coalesce, Now
 
 from objstore_core.base.errors import ResyncRequired
 from objstore_core.django_helpers import statements
@@ -25,10 +26,11 @@ SELECT m.id, x.id, min(x.kind), min(coalesce(c.key, '')),
                 ELSE 0 END),
        min(c.at)
 FROM change c
-CROSS JOIN LATERAL (SELECT coalesce(c.bucket_id, CASE WHEN c.kind = 'configuration' THEN (
-    c.body -> 'row' ->> CASE WHEN c.body ->> 'table' = 'bucket' THEN 'id'
-                             WHEN c.body ->> 'table' = ANY (%(tables)s) THEN 'bucket_id' END
-    )::uuid END)
+CROSS JOIN LATERAL (
+    SELECT mirror_bucket_of(c.bucket_id, c.kind, c.body)
+    -- A KMS key may have been disabled.
+    UNION ALL SELECT DISTINCT bucket_id FROM namespace_mirror
+     WHERE c.kind = 'configuration' AND c.body ->> 'table' = 'kms_key'
 ) b (id)
 JOIN namespace_mirror m ON m.bucket_id = b.id
 CROSS JOIN LATERAL (
@@ -44,8 +46,12 @@ WHERE (c.xid, c.id) > (%(from_xid)s::text::xid8, %(from_id)s)
 GROUP BY m.id, x.id ORDER BY min(c.id)
 ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1, retry_at = NULL
 """
-_SETTINGS_TABLES = ["bucket_document", "inventory_report", "temp_url_key"]
 _POLL_S = 0.02
+
+
+def comparing_again() -> dict[str, Any]:
+    """The columns of a mirror whose other copy may lack anything until it is compared."""
+    return {"scan": FROM_THE_START, "behind_since": Coalesce("behind_since", Now())}
 
 
 def start() -> None:
@@ -88,7 +94,7 @@ def _record_batch() -> bool:
     from_xid, from_id = cursors.values_list("xid", "change_id").get()
     if batch.end != (from_xid, from_id):
         bounds = {"from_xid": from_xid, "from_id": from_id, "to_xid": batch.end.xid}
-        statements.changed(_RECORD, **bounds, to_id=batch.end.id, tables=_SETTINGS_TABLES)
+        statements.changed(_RECORD, **bounds, to_id=batch.end.id)
         feed.acknowledge(batch)
     return batch.has_more
 
@@ -101,4 +107,4 @@ def _after_gap(has_cursor: bool) -> None:
         feed.finish_resync(CONSUMER, feed.begin_resync(CONSUMER))
     Mirror.objects.update(has_gaps=True)
     sending = Mirror.objects.exclude(state__in=(Mirror.State.VERIFYING, Mirror.State.REMOVING))
-    sending.update(scan=FROM_THE_START)
+    sending.update(**comparing_again())

@@ -70,6 +70,7 @@ BEGIN
     made.superseded_at := coalesce(made.superseded_at, (
         SELECT last_modified FROM version WHERE bucket_id = made.bucket_id AND key = made.key AND rank < made.rank
         ORDER BY rank DESC LIMIT 1));
+    DELETE FROM namespace_tombstone WHERE id = tombstone_id(made.bucket_id, made.key, made.id);
     INSERT INTO version VALUES (made.*);
     PERFORM add_extents(made.id, NULL, extents);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
@@ -84,12 +85,15 @@ BEGIN
 END
 $$;
 
--- `wanted` has the columns that differ. Another storage class is reached through the `transition` job.
+-- `wanted` has the columns that differ. Another storage class is reached through the `transition` job,
+-- unless `tiering` is given too.
 CREATE OR REPLACE FUNCTION mirror_amend(old version, wanted jsonb) RETURNS integer LANGUAGE plpgsql AS $$
 DECLARE
     new version;
 BEGIN
-    IF wanted ? 'storage_class' THEN
+    IF wanted ? 'tiering' AND old.tiering ? 'copy' THEN
+        wanted := wanted - '{storage_class, tiering}'::text[];  -- it has been archived meanwhile
+    ELSIF wanted ? 'storage_class' AND NOT wanted ? 'tiering' THEN
         wanted := wanted - 'storage_class' || jsonb_build_object('tiering',
             coalesce(old.tiering, '{}') - 'next_level' || jsonb_build_object('target', wanted -> 'storage_class'));
     END IF;
@@ -99,10 +103,10 @@ BEGIN
     END IF;
     PERFORM set_config('objstore.is_copy', 'on', true);
     UPDATE version SET (rank, headers, metadata, tags, acl, owner_id, lock_mode, lock_until, lock_hold,
-                        hold_changed_at, amended_at, replication, ordinal, source_id, tiering)
+                        hold_changed_at, amended_at, replication, ordinal, source_id, tiering, storage_class)
         = (new.rank, new.headers, new.metadata, new.tags, new.acl, new.owner_id, new.lock_mode, new.lock_until,
            new.lock_hold, new.hold_changed_at, new.amended_at, new.replication, new.ordinal, new.source_id,
-           new.tiering)
+           new.tiering, new.storage_class)
     WHERE id = old.id;
     PERFORM set_config('objstore.is_copy', '', true);
     IF new.tiering ? 'copy' THEN
@@ -113,6 +117,32 @@ BEGIN
         jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', wanted));
     RETURN mirror_settle_key(old.bucket_id, old.key);
 END
+$$;
+
+-- `dates` has the time at which each of some versions became noncurrent. A copy cannot work that out, because
+-- it never sees a successor that was deleted before its turn came.
+CREATE OR REPLACE FUNCTION mirror_date(the_bucket uuid, the_key text, dates jsonb) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    one record;
+    old version;
+BEGIN
+    FOR one IN SELECT key::uuid AS id, value::timestamptz AS at FROM jsonb_each_text(dates) LOOP
+        SELECT * INTO old FROM version WHERE id = one.id AND (bucket_id = the_bucket AND key = the_key) IS TRUE;
+        IF NOT old.is_latest AND old.superseded_at IS DISTINCT FROM one.at AND one.at IS NOT NULL THEN
+            PERFORM revise_version(old, jsonb_build_object('superseded_at', one.at));
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- The bucket whose versions or settings a change concerns.
+CREATE OR REPLACE FUNCTION mirror_bucket_of(the_bucket uuid, kind text, body jsonb) RETURNS uuid
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT coalesce(the_bucket, CASE WHEN kind = 'configuration' THEN (body -> 'row' ->> CASE
+        WHEN body ->> 'table' = 'bucket' THEN 'id'
+        WHEN body ->> 'table' IN ('bucket_document', 'inventory_report', 'temp_url_key', 'cdn_attachment')
+            THEN 'bucket_id' END)::uuid END)
 $$;
 
 -- One row of commit_versions. `body`: bucket_id, key, `action`, and `row` with the columns of a version, an
@@ -153,9 +183,7 @@ BEGIN
         RETURN result;
     END IF;
     IF NOT body ? 'ticket' THEN
-        RETURN commit_replica(
-            sent || (body - 'row') || jsonb_build_object('identity', sent -> 'id', 'force', true, 'lock', sent),
-            versioning, moment);
+        RETURN mirror_merge(sent || (body - 'row'), old, versioning, moment);
     ELSIF the_action = 'delete' THEN
         result := mirror_remove(old, result);
         -- Replacing a null version is no change of its own, so its successor's end must remove it.
@@ -177,6 +205,9 @@ BEGIN
             result := mirror_put(jsonb_populate_record(NULL::version, sent), extents, result);
         END IF;
     END IF;
+    IF body ? 'dates' AND result.outcome = 'done' THEN
+        PERFORM mirror_date((body ->> 'bucket_id')::uuid, body ->> 'key', body -> 'dates');
+    END IF;
     RETURN result;
 END
 $$;
@@ -188,9 +219,11 @@ DECLARE
     the_id uuid;
     total commit_outcome := ROW('done', NULL, NULL, NULL, false, false, 0, 0, 0);
 BEGIN
+    PERFORM set_config('objstore.removes_copy', 'on', true);
     FOR the_id IN SELECT id FROM version WHERE bucket_id = the_bucket ORDER BY key DESC, rank DESC LIMIT most LOOP
         total := mirror_remove((SELECT v FROM version v WHERE id = the_id), total);
     END LOOP;
+    PERFORM set_config('objstore.removes_copy', '', true);
     INSERT INTO usage_delta VALUES (the_bucket, total.bytes, total.objects, total.versions);
     RETURN -total.versions;
 END

@@ -138,6 +138,18 @@ def directory_unavailable(here: Membership) -> CellUnavailable:
     )
 
 
+def ask_all(
+    here: Membership, cells: list[str], function: Any, /, **arguments: Any
+) -> dict[str, Any]:
+    """`call_all` for blocking code. This cell answers by itself, if it is among them."""
+    others = [cell for cell in cells if cell != here.cell]
+    answers = bridge.run(call_all(here, others, function.__name__, **arguments))
+    if here.cell in cells:
+        arguments.pop("timeout_s", None)
+        answers[here.cell] = orjson.loads(orjson.dumps(function(**arguments)))
+    return answers
+
+
 async def call_all(
     here: Membership, cells: list[str], name: str, /, **arguments: Any
 ) -> dict[str, Any]:

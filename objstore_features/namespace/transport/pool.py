@@ -29,6 +29,7 @@ _PROBE_DOWN_EVERY_S = 0.5
 _FORGET_DOWN_S = 60.0
 _IDLE_S = 20.0
 _MAX_IDLE = 256
+_REFUSED = "Its address leads to another cell, or it has another secret."
 _LOOPBACK_FOR = {"": "localhost", "*": "localhost", "0.0.0.0": "127.0.0.1", "::": "::1"}
 
 
@@ -126,9 +127,7 @@ class Pool:
             if status == 204:
                 self._alive_at = monotonic()
                 return True
-            self._reason = (
-                "Its address leads to another cell." if status == 403 else "Its database is down."
-            )
+            self._reason = _REFUSED if status == 403 else "Its database is down."
         except (ConnectionError, TimeoutError):
             self._reason = self._reason if connection is None else "It does not answer."
         finally:
@@ -173,7 +172,7 @@ class Pool:
         raise ConnectionRefusedError(self._reason)
 
 
-_pools: dict[tuple[asyncio.AbstractEventLoop, str, str, tuple[str, ...]], Pool] = {}
+_pools: dict[tuple[asyncio.AbstractEventLoop, tuple[bytes, ...], str, tuple[str, ...]], Pool] = {}
 
 
 def pool_of(here: Membership, cell: str, *, or_locally: bool = True) -> Pool:
@@ -186,7 +185,7 @@ def pool_of(here: Membership, cell: str, *, or_locally: bool = True) -> Pool:
     addresses = here.cells[cell].addresses
     if cell == here.cell and or_locally:
         addresses = (*addresses, _local_address())
-    key = (asyncio.get_running_loop(), here.id, cell, addresses)
+    key = (asyncio.get_running_loop(), here.secrets, cell, addresses)
     if key not in _pools:
         _pools[key] = Pool(cell, addresses, trust.authority_pem(here), trust.credential(here, cell))
     return _pools[key]

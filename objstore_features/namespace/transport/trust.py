@@ -14,16 +14,23 @@ from objstore_features.namespace.membership import Membership
 from storage_nodes.node import tls
 
 HEADER = b"x-objstore-cell"
+_SERVER_NAME = "cell.objstore.invalid"
 
 
 def authority_pem(here: Membership) -> str:
-    return _authority_pem(here.key("authority"))
+    """Two authorities during a rotation of the secret."""
+    return "".join(map(_authority_pem, here.secrets))
 
 
 def server_context(here: Membership) -> ssl.SSLContext:
-    context = tls.server_context(here.key("authority"), "cell.objstore.invalid")
+    context = tls.server_context(here.key("authority"), _SERVER_NAME)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     return context
+
+
+def renew_certificate(context: ssl.SSLContext, here: Membership) -> None:
+    """After the secret has changed."""
+    tls.load_certificate(context, here.key("authority"), _SERVER_NAME)
 
 
 @lru_cache(maxsize=4)
@@ -42,7 +49,7 @@ def credential(here: Membership, cell: str) -> bytes:
 
 
 def is_for_this_cell(here: Membership, sent: bytes) -> bool:
-    return hmac.compare_digest(sent, credential(here, here.cell))
+    return any(hmac.compare_digest(sent, _credential(one, here.cell)) for one in here.secrets)
 
 
 @lru_cache(maxsize=1024)
@@ -51,5 +58,5 @@ def _credential(secret: bytes, cell: str) -> bytes:
 
 
 @lru_cache(maxsize=4)
-def _authority_pem(key: bytes) -> str:
-    return tls.authority_pem(key)
+def _authority_pem(secret: bytes) -> str:
+    return tls.authority_pem(hmac.digest(secret, b"authority", "sha256"))

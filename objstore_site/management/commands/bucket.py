@@ -63,6 +63,11 @@ class Command(NounCommand):
         setting.add_argument(
             "--standby", metavar="CELL", help="Keep a copy in this cell of the namespace; or none."
         )
+        setting.add_argument(
+            "--ignore-ties",
+            action="store_true",
+            help="With --standby: accept that a failover interrupts its work with other buckets.",
+        )
         move = self.verb("move", self.move, "Move a bucket to another cell, in the background.")
         move.add_argument("name", metavar="NAME", help="The bucket's name.")
         what = move.add_mutually_exclusive_group(required=True)
@@ -131,10 +136,14 @@ class Command(NounCommand):
 
     def set(self, options: Options) -> Answer:
         if (standby := options["standby"]) is None:
+            if options.get("ignore_ties"):
+                raise InvalidArgument("--ignore-ties needs --standby.")
             return self._set_own(options)
         if self.has_settings(options):
             raise InvalidArgument("Give --standby without other settings.")
-        placing.set_standby(options["name"], None if standby == "none" else standby, ACTOR)
+        cell = None if standby == "none" else standby
+        # An earlier release that passes the command on has no such option.
+        placing.set_standby(options["name"], cell, ACTOR, options.get("ignore_ties", False))
         return _placement(options)
 
     @transaction.atomic

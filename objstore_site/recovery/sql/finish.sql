@@ -4,9 +4,6 @@ INSERT INTO database_history AS known
 SELECT (jsonb_populate_record(t, '{"number": 0, "is_current": false}')).* FROM later.database_history t
     ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.position);
 
--- The cells of a namespace saw none of these changes, so they compare their whole copies.
-UPDATE namespace_state SET incarnation = gen_random_uuid();
-
 -- One history may have finished a rewrap that never saw the objects of the other.
 UPDATE kms_key k SET rewrapped_version = used.oldest
   FROM (SELECT encryption ->> 'key' AS name, min((encryption ->> 'key_version')::integer) AS oldest

@@ -16,3 +16,6 @@ ALTER TABLE incoming ADD takes_extents boolean NOT NULL, ADD is_new boolean NOT 
 CREATE TEMP TABLE outgoing (id uuid) ON COMMIT DROP;
 -- What an operator should know, one sentence each.
 CREATE TEMP TABLE remark (text text) ON COMMIT DROP;
+-- The buckets that a restore leaves as they are now (cells.py), and the versions that this concerns.
+CREATE TEMP TABLE shared_bucket (id uuid) ON COMMIT DROP;
+CREATE TEMP TABLE shared_version (id uuid) ON COMMIT DROP;

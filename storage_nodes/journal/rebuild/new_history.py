@@ -119,6 +119,7 @@ def begin_history(
     connection.execute(_RETIRE_DEAD)
     connection.execute("SELECT history_begin(%s)", [cause])
     connection.execute("DELETE FROM journal_state")
+    connection.execute("SELECT namespace_recovered()")
     [(in_doubt,)] = connection.execute(_IN_DOUBT)
     if not in_doubt:
         return []

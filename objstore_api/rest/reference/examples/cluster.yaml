@@ -9,9 +9,15 @@ requests:
   post_bucket_move: {cell: west}
   put_bucket_standby: {cell: west}
   patch_cell: {default_standby: auto}
+  patch_auto_failover: {is_on: true, max_lag_s: 900}
+  post_cell_failover: {include_incomplete: false}
 
 responses:
   AccessLevel: {<<: *level, level: infrequent, mapped: true}
+  AutoFailover: &automatic {state: "on", max_lag_s: 3600}
+  AutoFailoverChanged: *automatic
+  IncompleteCopy: {bucket: scratch, cell: east, reason: it is still being filled or compared}
+  LeaseSite: {name: east, address: "east.example.com:9008", is_up: true}
   Cell: {name: east, is_directory: true, buckets: 14, fill: 0.25, accepts_buckets: true, addresses: ["east.example.com:9007"]}
   DefaultPolicy: {policy: ec-6-3, source: operator, survives: {hosts: 1, zones: 1, drives: 3}, following_buckets: 14}
   Drive: {id: 4, node: node-1, path: /mnt/example-disk, state: active, group: default, weight: 1.0, size_bytes: 4000000000000, free_bytes: 3000000000000}

@@ -1,0 +1,89 @@
+"""Replaces the namespace's secret while the cells keep serving.
+
+Every cell passes each stage before any enters the next, so any two can always talk to each other.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+
+from django.db import transaction
+
+from objstore_core.base import namespace
+from objstore_core.base.errors import CellUnavailable, OperationAborted
+from objstore_core.tenants import audit
+from objstore_features.namespace import locks, membership, notices
+from objstore_features.namespace.directory import names
+from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.models import JoinToken, Namespace, Notice
+from objstore_features.namespace.transport import calls
+from objstore_features.namespace.transport.calls import operation
+
+ACCEPT, USE, FORGET = "accept", "use", "forget"
+TIMEOUT_S = 120.0
+# Until every process of a cell has read its membership again.
+_SETTLE_S = 4 * namespace.POLL_S
+
+
+@operation
+def rotate_secret(actor: str) -> None:
+    """At the directory. An interrupted rotation is finished first."""
+    with locks.held("secret", wait=False) as is_held:
+        if not is_held:
+            raise OperationAborted("Another rotation is under way.")
+        here = names.require_directory()
+        held = _ask_every_cell(here, read_secrets)
+        if len({pair[0] for pair in held.values()}) > 1:
+            # Some cells use the one secret and some the other. All accept both, so either will do.
+            _take_stage(USE, here.secret)
+        secret = os.urandom(32)
+        for stage in (ACCEPT, USE, FORGET):
+            _take_stage(stage, secret)
+        JoinToken.objects.all().delete()
+        Notice.objects.filter(kind=notices.Kind.SECRET).delete()
+        audit.record(actor, "namespace.rotate_secret", here.cell)
+
+
+@operation
+def read_secrets() -> list[str]:
+    return [one.hex() for one in membership.require().secrets]
+
+
+@operation
+@transaction.atomic
+def take_secret(stage: str, secret: str) -> None:
+    """It can be repeated."""
+    Namespace.objects.select_for_update().get()
+    here, new = membership.require(), bytes.fromhex(secret)
+    if stage != ACCEPT and new not in here.secrets:
+        raise OperationAborted("The cell is at another stage of the rotation.")
+    if stage == ACCEPT:
+        replace(here, here.secret, new)
+    elif stage == FORGET:
+        replace(here, new, None)
+    elif new != here.secret:
+        replace(here, new, here.secret)
+
+
+def replace(here: Membership, used: bytes, accepted: bytes | None) -> None:
+    Namespace.objects.update(
+        secret=membership.seal(used, here.id),
+        other_secret=accepted and membership.seal(accepted, here.id, "other_secret"),
+    )
+
+
+def _take_stage(stage: str, secret: bytes) -> None:
+    _ask_every_cell(membership.require(), take_secret, stage=stage, secret=secret.hex())
+    time.sleep(_SETTLE_S)
+
+
+def _ask_every_cell(here: Membership, function: object, **arguments: str) -> dict[str, list[str]]:
+    answers = calls.ask_all(here, list(here.cells), function, **arguments)
+    if silent := sorted(here.cells.keys() - answers.keys()):
+        raise CellUnavailable(
+            f"The secret is not rotated, because {', '.join(silent)} did not answer or runs an"
+            " earlier release. Start, upgrade or remove it, and run `objstore namespace"
+            " rotate-secret`."
+        )
+    return answers

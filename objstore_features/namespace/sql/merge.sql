@@ -1,0 +1,161 @@
+-- Tombstones, and merging another copy of a bucket into its home. See docs/formats/namespace.md.
+
+-- A bucket without versions needs tombstones only while it has a mirror.
+CREATE OR REPLACE FUNCTION mirror_record_deletes() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF current_setting('objstore.removes_copy', true) IS DISTINCT FROM 'on' THEN
+        INSERT INTO namespace_tombstone AS t (id, bucket_id, is_expiry, lock_until, hold_changed_at)
+        SELECT tombstone_id(d.bucket_id, d.key, d.id), d.bucket_id, current_operation() = 'lifecycle',
+               d.lock_until, d.hold_changed_at
+        FROM deleted d, LATERAL (SELECT FROM namespace_holding WHERE bucket_id = d.bucket_id OFFSET 0) h
+        WHERE (SELECT versioning <> '' FROM bucket WHERE id = d.bucket_id)
+           OR EXISTS (SELECT FROM namespace_mirror WHERE bucket_id = d.bucket_id OFFSET 0)
+        ON CONFLICT (id) DO UPDATE SET is_expiry = excluded.is_expiry, lock_until = excluded.lock_until,
+            hold_changed_at = excluded.hold_changed_at, created = excluded.created;
+    END IF;
+    RETURN NULL;
+END
+$$;
+
+-- Only a store that has joined a namespace gets the trigger.
+CREATE OR REPLACE FUNCTION mirror_install() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'version'::regclass AND tgname = 'tombstone') THEN
+        CREATE OR REPLACE TRIGGER tombstone AFTER DELETE ON version REFERENCING OLD TABLE AS deleted
+            FOR EACH STATEMENT EXECUTE FUNCTION mirror_record_deletes();
+    END IF;
+END
+$$;
+
+-- Keeps the other copy from offering a version again.
+CREATE OR REPLACE FUNCTION mirror_decline(sent version) RETURNS void LANGUAGE sql AS $$
+    INSERT INTO namespace_tombstone (id, bucket_id)
+    VALUES (tombstone_id(sent.bucket_id, sent.key, sent.id), sent.bucket_id) ON CONFLICT DO NOTHING
+$$;
+
+CREATE OR REPLACE FUNCTION mirror_conflict(it version, what text) RETURNS void LANGUAGE sql AS $$
+    SELECT namespace_notify('conflict', name, format('%s (version %s) %s', to_json(name || '/' || it.key),
+                                                     replace(it.id::text, '-', ''), what))
+    FROM bucket WHERE id = it.bucket_id
+$$;
+
+-- Whether the other copy has a legal hold that this one never saw. That copy's changes since `unsent_since`, by
+-- its own clock, have not arrived here.
+CREATE OR REPLACE FUNCTION mirror_has_new_hold(sent version, changed_here timestamptz, unsent_since timestamptz)
+RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT sent.lock_hold
+           AND (changed_here IS NULL OR sent.hold_changed_at > least(changed_here, unsent_since)) IS TRUE
+$$;
+
+-- Whether a version was deleted here and stays so; NULL without a tombstone. A lock that this copy never saw
+-- brings it back.
+CREATE OR REPLACE FUNCTION mirror_stays_deleted(sent version, unsent_since timestamptz) RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT NOT (mirror_has_new_hold(sent, t.hold_changed_at, unsent_since)
+                OR (sent.lock_until > greatest(t.lock_until, clock_timestamp())
+                    OR sent.lock_mode = 'COMPLIANCE' AND sent.lock_until > clock_timestamp()) IS TRUE)
+    FROM namespace_tombstone t WHERE t.id = tombstone_id(sent.bucket_id, sent.key, sent.id)
+$$;
+
+-- A hold on either side wins. So does the stronger retention: compliance before governance, then the longer.
+CREATE OR REPLACE FUNCTION mirror_merge_lock(old version, sent version, unsent_since timestamptz) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    wanted jsonb := '{}';
+    is_retained boolean := old.lock_until > clock_timestamp();
+BEGIN
+    IF NOT old.lock_hold AND mirror_has_new_hold(sent, old.hold_changed_at, unsent_since) THEN
+        wanted := jsonb_build_object('lock_hold', true, 'hold_changed_at', greatest(
+            sent.hold_changed_at, old.hold_changed_at + interval '1 microsecond'));
+        IF old.hold_changed_at IS NOT NULL THEN
+            PERFORM mirror_conflict(old, 'had a legal hold in one cell and was released in the other. The hold stays.');
+        END IF;
+    ELSIF old.lock_hold AND NOT sent.lock_hold AND sent.hold_changed_at > least(old.hold_changed_at, unsent_since) THEN
+        PERFORM mirror_conflict(old, 'had a legal hold in one cell and was released in the other. The hold stays.');
+    END IF;
+    IF sent.lock_until > clock_timestamp() AND (
+        is_retained IS NOT TRUE OR sent.lock_mode < old.lock_mode
+        OR sent.lock_mode = old.lock_mode AND sent.lock_until > old.lock_until
+    ) THEN
+        wanted := wanted || jsonb_build_object('lock_mode', sent.lock_mode, 'lock_until', sent.lock_until);
+    END IF;
+    IF is_retained AND sent.lock_until > clock_timestamp()
+       AND (wanted ? 'lock_mode' OR sent.lock_mode <> old.lock_mode) THEN
+        PERFORM mirror_conflict(old, format(
+            'had %s retention until %s in one cell, and %s until %s in the other. The stronger one stays.',
+            lower(old.lock_mode), old.lock_until, lower(sent.lock_mode), sent.lock_until));
+    END IF;
+    IF wanted <> '{}' THEN
+        PERFORM mirror_amend(old, wanted);
+    END IF;
+END
+$$;
+
+-- `body`: the columns of the other copy's version, `action`, `unsent_since`, and its data as commit_replica
+-- takes it. `old` is this copy's version of that id, if any.
+CREATE OR REPLACE FUNCTION mirror_merge(body jsonb, old version, versioning text, moment timestamptz)
+RETURNS commit_outcome LANGUAGE plpgsql AS $$
+DECLARE
+    sent version := jsonb_populate_record(NULL::version, body);
+    unsent_since timestamptz := body ->> 'unsent_since';
+    stays_deleted boolean;
+    newest version;
+    replaced commit_outcome := ROW('done', NULL, NULL, moment, false, false, 0, 0, 0);
+    result commit_outcome := replaced;
+BEGIN
+    body := body || jsonb_build_object('identity', sent.id, 'force', true, 'lock', '{}'::jsonb);
+    IF body ->> 'action' = 'delete' THEN
+        IF old.id IS NULL THEN
+            PERFORM mirror_decline(sent);
+        ELSIF old.lock_hold OR old.lock_until > clock_timestamp() THEN
+            PERFORM mirror_conflict(old, 'was deleted in one cell and locked in the other. It stays.');
+        ELSE
+            result := remove_version(old, moment);
+        END IF;
+        RETURN result;
+    ELSIF old.id IS NOT NULL THEN
+        result := commit_replica(body, versioning, moment);
+        IF NOT old.is_marker THEN
+            PERFORM mirror_merge_lock((SELECT v FROM version v WHERE id = old.id), sent, unsent_since);
+        END IF;
+        RETURN result;
+    ELSIF body ->> 'action' = 'amend' THEN
+        result.outcome := 'absent';
+        RETURN result;
+    END IF;
+    stays_deleted := mirror_stays_deleted(sent, unsent_since);
+    newest := newest_version(sent.bucket_id, sent.key);
+    -- The other cell's jobs did not know what was written here. If the expiry is still due, it happens here too.
+    IF stays_deleted OR sent.is_marker AND sent.headers = lifecycle_marker_headers()
+       OR versioning = '' AND newest.last_modified > sent.last_modified THEN
+        PERFORM mirror_decline(sent);
+        RETURN result;
+    END IF;
+    IF versioning = '' THEN
+        -- commit_replica would refuse to replace the object, so the data is secured first.
+        IF body ? 'upload_id' THEN
+            body := body - 'upload_id' || jsonb_build_object('extents', take_staged_extents(body, moment));
+        END IF;
+        IF body -> 'extents' = 'null' THEN
+            result.outcome := 'no_upload';
+            RETURN result;
+        END IF;
+        replaced := remove_version(newest, moment);
+    END IF;
+    result := commit_replica(body, versioning, moment);
+    -- Nor did this cell's jobs know of the version that has just arrived.
+    SELECT * INTO newest FROM version
+    WHERE bucket_id = sent.bucket_id AND key = sent.key AND rank < -result.seq ORDER BY rank DESC LIMIT 1;
+    IF NOT sent.is_marker AND newest.is_marker AND newest.headers = lifecycle_marker_headers() THEN
+        replaced := remove_version(newest, moment);
+    END IF;
+    IF result.outcome = 'done' AND NOT stays_deleted THEN
+        DELETE FROM namespace_tombstone WHERE id = tombstone_id(sent.bucket_id, sent.key, sent.id);
+        PERFORM mirror_conflict(sent, 'was deleted in one cell and locked in the other. It stays.');
+    END IF;
+    result.bytes := result.bytes + replaced.bytes;
+    result.objects := result.objects + replaced.objects;
+    result.versions := result.versions + replaced.versions;
+    RETURN result;
+END
+$$;

@@ -1,0 +1,83 @@
+"""What a restore to an earlier time leaves as it is now in a cell of a namespace.
+
+That is the cell's copy of the directory, and every bucket that another cell has a part in: those
+with a standby, copies of other cells' buckets, and those that have moved since.
+"""
+
+from __future__ import annotations
+
+from objstore_site.recovery.staging import Staged
+
+_IS_SHARED = "t.bucket_id IN (TABLE shared_bucket)"
+_OF_LINKS = "t.link_id IN (TABLE shared_link)"
+_NAMESPACE = (
+    "namespace",
+    "namespace_cell",
+    "namespace_bucket",
+    "namespace_state",
+    "namespace_failover",
+    "namespace_lease",
+    "namespace_holding",
+    "namespace_mirror",
+    "namespace_notice",
+)
+# Every journaled table with rows of one bucket, apart from its versions and uploads.
+OF_BUCKETS = {
+    "bucket_document": _IS_SHARED,
+    "inventory_report": _IS_SHARED,
+    "cdn_attachment": _IS_SHARED,
+    "replication_link": _IS_SHARED,
+    "replication_plain_replica": _OF_LINKS,
+    "replication_selection": _OF_LINKS,
+    "replication_transfer": _OF_LINKS,
+    "replication_resync": _IS_SHARED,
+    "replication_tombstone": _IS_SHARED,
+    "temp_url_key": _IS_SHARED,
+    # With those of deleted buckets, unless the restore has brought them back.
+    "namespace_tombstone": f"{_IS_SHARED} OR t.bucket_id NOT IN (SELECT id FROM bucket)",
+}
+_IS_KEPT = "t.id IN (TABLE shared_bucket)"
+_HOMES = """
+SELECT name FROM bucket b WHERE id IN (TABLE shared_bucket) AND NOT EXISTS (
+    SELECT FROM bucket_document WHERE bucket_id = b.id AND kind = 'cell_role') ORDER BY name
+"""
+_DELETED = "SELECT name FROM bucket WHERE id NOT IN (SELECT id FROM namespace_bucket) ORDER BY name"
+_LOST = """
+SELECT e.name FROM namespace_bucket e JOIN namespace n ON n.cell = e.cell
+ WHERE e.state = 'active' AND e.id NOT IN (SELECT id FROM bucket) ORDER BY e.name
+"""
+
+
+def is_cell(stage: Staged) -> bool:
+    return bool(stage.run("SELECT 1 FROM later.namespace"))
+
+
+def choose_versions(stage: Staged) -> None:
+    """Between `versions_protect.sql` and `versions_apply.sql`."""
+    stage.run_file("versions_shared.sql")
+
+
+def keep_buckets(stage: Staged) -> list[str]:
+    """After the versions have been applied."""
+    stage.drop("bucket", _IS_KEPT)
+    remarks = stage.make_way("bucket", "bucket", "later.bucket", "o.id IN (TABLE shared_bucket)")
+    stage.take("bucket", _IS_KEPT)
+    stage.require_placed("bucket", _IS_KEPT)
+    return remarks
+
+
+def keep_the_rest(stage: Staged) -> list[str]:
+    """Returns what the operator should know."""
+    for table, where in (dict.fromkeys(_NAMESPACE, "true") | OF_BUCKETS).items():
+        stage.drop(table, where)
+        stage.take(table, where)
+    resolve = "`objstore namespace resolve`"
+    sentences = {
+        _HOMES: "The bucket {} stays as it is now, because it has a standby or has moved here.",
+        _DELETED: f"The deleted bucket {{}} is back, but closed until {resolve} opens it.",
+        _LOST: f"The bucket {{}} is gone. Its name stays taken until {resolve} frees it.",
+    }
+    return [
+        "Identities belong to the namespace, and stay as they are now.",
+        *(text.format(name) for query, text in sentences.items() for (name,) in stage.run(query)),
+    ]
