@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.chaos import bit_rot, maintenance, power_cuts, recoveries, regions
+from tests.chaos import bit_rot, cells, maintenance, power_cuts, recoveries, regions
 from tests.model import hurt
 from tests.support import campaign, faults, histories, points
 from tests.support.campaign import Campaign
@@ -58,7 +58,9 @@ def all_cases() -> list[Case]:
         cases.append(Case(f"model-{seed}", lambda home, seed=seed: model(home, seed)))
     cases += itertools.starmap(Case, power_cuts.runs())
     cases += itertools.starmap(Case, bit_rot.runs())
-    cases += itertools.starmap(Case, [*maintenance.runs(), *regions.runs(), *recoveries.runs()])
+    cases += itertools.starmap(
+        Case, [*maintenance.runs(), *regions.runs(), *recoveries.runs(), *cells.runs()]
+    )
     return cases
 
 

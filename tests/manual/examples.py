@@ -50,6 +50,7 @@ OWN_TEST = {
     "how-to/tls.md": "tests/manual/test_own_store.py",
     "intelligent-tiering.md": "tests/objects/tiers/test_access_tiering.py",
     "minio-server.md": "tests/manual/test_own_store.py",
+    "namespace-failover.md": "tests/manual/test_several_stores.py",
     "namespace.md": "tests/manual/test_several_stores.py",
 }
 

@@ -64,3 +64,4 @@ def test_two_stores_join_a_namespace():
         west.replacements["TOKEN"] = token
         west.run(join)
         east.run(use)
+        east.run(*examples("namespace-failover.md"))

@@ -2,17 +2,21 @@
 
 import hashlib
 import secrets
+import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
 import psycopg
+import requests
 from botocore.exceptions import ClientError
 
 from tests.support.accounts import client_for
-from tests.support.local_store import SMALL, running_store, wait_for
-from tests.support.regions import relay
+from tests.support.local_store import SMALL, free_ports, running_store, wait_for
+from tests.support.partitions import relay
 
-REGIONS = {"east": "us-east-1", "west": "eu-west-1"}
+REGIONS = {"east": "us-east-1", "west": "eu-west-1", "north": "eu-north-1"}
+_NOT_IN_SNAPSHOTS = ("logs", "runner.log", "run", "leases")
 
 
 class Cell:
@@ -21,11 +25,14 @@ class Cell:
     def __init__(self, name, store, link):
         self.name, self.store, self.link = name, store, link
         self.region = REGIONS[name]
+        # With the two in front of its member of the lease service.
+        self.links = [link]
 
     def connect(self):
         self.console, self.operator = self.store.console()
         self.endpoint = self.store.access.endpoint
         self.s3 = self.client()
+        self.hasty = self.client(read_timeout=9)
         self.patient = self.client(retries={"max_attempts": 12, "mode": "standard"})
 
     def client(self, access_key=None, secret_key=None, **options):
@@ -68,30 +75,90 @@ class Cell:
         response = self.operator.get(f"{self.console}/api/v1/buckets/{bucket}/placement")
         return response.json() if response.ok else {}
 
+    def problems(self):
+        return "\n".join(self.get("namespace")["problems"])
+
+    def role(self, bucket):
+        """Empty for a home, and None without a copy."""
+        query = """SELECT coalesce(d.body, '') FROM bucket b LEFT JOIN bucket_document d
+                   ON d.bucket_id = b.id AND d.kind = 'cell_role' WHERE b.name = %s"""
+        return next((role for (role,) in self.sql(query, bucket)), None)
+
+    def start(self):
+        self.store.start()
+        self.connect()
+
+    def back_up(self):
+        """Returns a time to which it can be restored."""
+        self.store.manage("backup", "create")
+        return self.sql("SELECT clock_timestamp() FROM pg_sleep(1)")[0][0].isoformat()
+
+    def restore(self, *options, then=lambda said: None):
+        """Returns what the command said, which `then` gets before the cell starts."""
+        self.store.stop()
+        then(said := self.store.manage("backup", "restore", *options))
+        self.start()
+        return said
+
+    def rebuild(self):
+        self.store.stop()
+        shutil.rmtree(self.store.home / "postgresql")
+        self.store.manage("rebuild")
+        self.start()
+
+    @contextmanager
+    def snapshot(self, before=lambda: None):
+        """What it does within is undone, with its drives, as when its disks are rolled back."""
+        home = self.store.home
+        names = [one.name for one in home.iterdir() if one.name not in _NOT_IN_SNAPSHOTS]
+        self.store.stop()
+        before()
+        (saved := home / "snapshot").mkdir()
+        subprocess.run(["cp", "-a", *names, saved], cwd=home, check=True)
+        self.start()
+        yield
+        self.store.kill_everything()
+        for name in names:
+            subprocess.run(["rm", "-rf", home / name], check=True)
+            (saved / name).rename(home / name)
+        saved.rmdir()
+        self.start()
+
     def reaches(self, bucket):
         return bool(self.placement(bucket))
 
 
 @contextmanager
-def joined_cells(settings=SMALL):
-    """The cells east, which holds the directory, and west. The Swift API is on."""
+def joined_cells(settings=SMALL, names=("east", "west"), before_start=None):
+    """The first holds the directory. The Swift API is on."""
     with ExitStack() as stack:
 
         def start(name):
-            own = settings | {"OBJSTORE_S3_REGION": REGIONS[name]}
-            store = stack.enter_context(running_store(own, with_swift=True))
-            link = stack.enter_context(relay(f"http://127.0.0.1:{store.cell_port}"))
-            return Cell(name, store, link)
+            peer_port, client_port = free_ports(2)
+            own = settings | {
+                "OBJSTORE_S3_REGION": REGIONS[name],
+                "OBJSTORE_NAMESPACE_LEASE_ADDRESS": f"127.0.0.1:{peer_port}",
+            }
+            store = stack.enter_context(
+                running_store(own, with_swift=True, before_start=before_start)
+            )
+            cell = Cell(name, store, stack.enter_context(relay(store.cell_port)))
+            for offset, port in ((1, peer_port), (2, client_port)):
+                cell.links.append(stack.enter_context(relay(store.cell_port + offset, port)))
+            return cell
+
+        def join(cell):
+            token = first.store.manage("namespace", "token").strip()
+            cell.store.manage("namespace", "join", token, *_named(cell))
 
         with ThreadPoolExecutor() as threads:
-            east, west = threads.map(start, REGIONS)
-        stack.callback(_stop_together, east, west)
-        east.store.manage("namespace", "init", *_named(east))
-        token = east.store.manage("namespace", "token").strip()
-        west.store.manage("namespace", "join", token, *_named(west))
-        for cell in (east, west):
+            first, *others = cells = tuple(threads.map(start, names))
+            stack.callback(_stop_together, *cells)
+            first.store.manage("namespace", "init", *_named(first))
+            list(threads.map(join, others))
+        for cell in cells:
             cell.connect()
-        yield east, west
+        yield cells
 
 
 def _stop_together(*cells):
@@ -106,13 +173,32 @@ def _named(cell):
 @contextmanager
 def cut(*cells):
     """No other cell reaches these."""
-    for cell in cells:
-        cell.link.is_cut = True
+    links = [link for cell in cells for link in cell.links]
+    for link in links:
+        link.is_cut = True
     try:
         yield
     finally:
-        for cell in cells:
-            cell.link.is_cut = False
+        for link in links:
+            link.is_cut = False
+
+
+@contextmanager
+def blocked(*pairs):
+    """The first cell of each pair cannot connect to the second."""
+    refusals = [(link, str(source.store.home)) for source, to in pairs for link in to.links]
+    for link, home in refusals:
+        link.refused.add(home)
+    try:
+        yield
+    finally:
+        for link, home in refusals:
+            link.refused.discard(home)
+
+
+def isolated(cell, others):
+    """In both directions, while the others still reach each other."""
+    return blocked(*((cell, one) for one in others), *((one, cell) for one in others))
 
 
 def wait_until_connected(east, west):
@@ -205,3 +291,38 @@ def error_code(call, **arguments):
 
 def headers_of(response):
     return response["ResponseMetadata"]["HTTPHeaders"]
+
+
+def protected(home, standby, **options):
+    """A new bucket with a standby."""
+    bucket = home.bucket(versioned=True, **options)
+    add_standby(bucket, home, standby)
+    return bucket
+
+
+def put(cell, bucket, key, body=b"data", **options):
+    """The new version's id."""
+    return cell.patient.put_object(Bucket=bucket, Key=key, Body=body, **options).get("VersionId")
+
+
+def read(s3, bucket, key, **options):
+    """The bytes, or the error's code."""
+    try:
+        return s3.get_object(Bucket=bucket, Key=key, **options)["Body"].read()
+    except ClientError as error:
+        return error.response["Error"]["Code"]
+
+
+def fail_over(source, at, *buckets, **options):
+    """Only these buckets, so that other tests' stay where they are."""
+    body = {"buckets": buckets, **options}
+    return at.rest("POST", f"namespace/cells/{source.name}/failover", json=body).json()
+
+
+def swift(cell):
+    """A session that is logged in, and the account's URL."""
+    access, session = cell.store.access, requests.Session()
+    keys = {"X-Auth-User": access.access_key, "X-Auth-Key": access.secret_key}
+    login = requests.get(f"{cell.store.swift_url}/auth/v1.0", headers=keys)
+    session.headers["X-Auth-Token"] = login.headers["X-Auth-Token"]
+    return session, login.headers["X-Storage-Url"]

@@ -252,7 +252,10 @@ class LocalStore:
 
 @contextmanager
 def running_store(
-    settings: Mapping[str, str] = SMALL, *, with_swift: bool = False
+    settings: Mapping[str, str] = SMALL,
+    *,
+    with_swift: bool = False,
+    before_start: Callable[[LocalStore], None] | None = None,
 ) -> Iterator[LocalStore]:
     """A started store in a home of its own; stopped and removed afterwards.
 
@@ -265,7 +268,7 @@ def running_store(
     if with_swift:
         store.enable_swift()
     try:
-        store.skip_migrations()
+        (before_start or LocalStore.skip_migrations)(store)
         store.start()
         yield store
     finally:

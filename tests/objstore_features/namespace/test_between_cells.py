@@ -2,11 +2,13 @@
 
 import inspect
 import json
+from dataclasses import replace
 
 import msgspec
 import pytest
 
 from objstore_core.base.errors import InvalidArgument, OperationAborted
+from objstore_core.base.lease_service import LeaseService
 from objstore_features.namespace.directory import cells
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.transport import calls, trust
@@ -15,6 +17,7 @@ from objstore_site.cell import operations  # noqa: F401 - it registers all opera
 from tests.support.repository import REPOSITORY
 
 GOLDEN = json.loads((REPOSITORY / "tests/golden/namespace-1.json").read_text())
+SECOND = json.loads((REPOSITORY / "tests/golden/namespace-2.json").read_text())
 TOKEN = GOLDEN["token"]
 WEST = Membership(
     id="",
@@ -41,7 +44,9 @@ def test_a_forwarded_request_and_an_error_are_understood():
     assert isinstance(calls.decode_error(GOLDEN["error"]), OperationAborted)
 
 
-@pytest.mark.parametrize(("name", "arguments"), GOLDEN["operations"].items())
+@pytest.mark.parametrize(
+    ("name", "arguments"), [*GOLDEN["operations"].items(), *SECOND["operations"].items()]
+)
 def test_an_operation_still_takes_its_first_arguments(name, arguments):
     function = calls.OPERATIONS[name]
     own = ("store", "data") if inspect.iscoroutinefunction(function) else ()
@@ -58,3 +63,24 @@ def test_a_token_is_read_as_people_paste_it(pasted):
 def test_a_damaged_token_is_refused(pasted):
     with pytest.raises(InvalidArgument, match="not a whole token"):
         cells.join(pasted, "west", ["west.example.org"], "operator")
+
+
+def test_every_operation_is_in_a_golden_file():
+    recorded = GOLDEN["operations"].keys() | SECOND["operations"].keys()
+    assert calls.OPERATIONS.keys() == recorded
+
+
+def test_a_cell_accepts_both_secrets_during_a_rotation_and_only_one_afterwards():
+    former, rotated = trust.credential(WEST, "west"), replace(WEST, secret=bytes(32))
+    assert trust.is_for_this_cell(replace(rotated, other_secret=WEST.secret), former)
+    assert not trust.is_for_this_cell(rotated, former)
+
+
+def test_a_witness_token_is_read_as_people_paste_it_and_refused_if_it_is_cut():
+    token = SECOND["witness_token"]
+    service = LeaseService.from_token(f' "{token[:60]}\r\n  {token[60:]}"\n')
+    assert service == tuple(SECOND["lease_service"])
+    assert service.client_address("_witness") == "[2001:db8::7]:9009"
+    for damaged in ("", token[:-9], token[30:], TOKEN):
+        with pytest.raises(InvalidArgument, match="not a whole token"):
+            LeaseService.from_token(damaged)

@@ -132,10 +132,13 @@ def test_a_cell_that_is_cut_off_serves_its_buckets_and_is_named_by_a_revocation(
     assert headers_of(east.s3.get_object(Bucket=bucket, Key="k"))["x-objstore-served-by"] == "west"
 
 
-def test_a_promotion_fences_the_former_directory_when_it_returns(east, west):
+def test_a_former_directory_steps_down_and_hands_in_its_last_changes(east, west):
     contested = f"contested-{secrets.token_hex(4)}"
+    deleted, disabled = new_key(east), new_key(east)
     with cut(east, west):
-        lost = new_key(east)
+        unsent = new_key(east)
+        east.rest("DELETE", f"access-keys/{deleted[0]}")
+        east.rest("PATCH", f"access-keys/{disabled[0]}", json={"enabled": False})
         east.s3.create_bucket(Bucket=contested)
         east.s3.put_object(Bucket=contested, Key="k", Body=b"east")
         only_east = east.bucket()
@@ -144,7 +147,9 @@ def test_a_promotion_fences_the_former_directory_when_it_returns(east, west):
         kept = new_key(west)
         west.s3.create_bucket(Bucket=contested)
     east.wait(lambda: error_code(east.client(*kept).list_buckets) is None, "the new directory")
-    assert error_code(east.client(*lost).list_buckets) == "InvalidAccessKeyId"
+    for cell in (east, west):
+        codes = [error_code(cell.client(*key).list_buckets) for key in (unsent, deleted, disabled)]
+        assert codes == [None, "InvalidAccessKeyId", "InvalidAccessKeyId"]
     wait_until_connected(east, west)
     east.wait(lambda: contested in str(east.get("namespace")["problems"]), "the conflict")
     west.wait(lambda: west.reaches(only_east), "the bucket that only the former directory knew")

@@ -1,0 +1,123 @@
+"""What a former home brings to the new one after a failover, and what it must not."""
+
+import json
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.support.cells import (
+    cut,
+    fail_over,
+    protected,
+    put,
+    read,
+    wait_for_standby,
+    wait_until_connected,
+)
+
+pytestmark = pytest.mark.cluster
+
+DUE = json.dumps({"x-delete-at": "1700000000"})
+SWEEP = "SELECT owe('delete_at', '')"
+MARKERS = "SELECT FROM version v JOIN bucket b ON b.id = bucket_id WHERE name = %s AND is_marker"
+
+
+def hold(cell, bucket, key, status):
+    cell.patient.put_object_legal_hold(Bucket=bucket, Key=key, LegalHold={"Status": status})
+
+
+def retain(cell, bucket, key, mode, days):
+    until = datetime.now(UTC).replace(microsecond=0) + timedelta(days=days)
+    retention = {"Mode": mode, "RetainUntilDate": until}
+    cell.patient.put_object_retention(Bucket=bucket, Key=key, Retention=retention)
+    return retention
+
+
+def denying(bucket, key):
+    resource = f"arn:aws:s3:::{bucket}/{key}"
+    statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": resource}
+    return {"Bucket": bucket, "Policy": json.dumps({"Statement": [statement]})}
+
+
+def tagged(bucket, value):
+    return {"Bucket": bucket, "Tagging": {"TagSet": [{"Key": "side", "Value": value}]}}
+
+
+def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, west):
+    bucket = protected(west, east, ObjectLockEnabledForBucket=True)
+    keys = ("held-west", "held-east", "released", "released-west", "retained", "secret")
+    ids = {key: put(west, bucket, key) for key in keys}
+    for key in ("released", "released-west"):
+        hold(west, bucket, key, "ON")
+    wait_for_standby(bucket, west, east)
+
+    def delete(cell, key):
+        cell.patient.delete_object(Bucket=bucket, Key=key, VersionId=ids[key])
+
+    with cut(east, west):
+        hold(west, bucket, "held-west", "ON")
+        delete(west, "held-east")
+        hold(west, bucket, "released-west", "OFF")
+        compliance = retain(west, bucket, "retained", "COMPLIANCE", 1)
+        west.s3.put_bucket_policy(**denying(bucket, "secret"))
+        west.s3.put_bucket_tagging(**tagged(bucket, "west"))
+        assert fail_over(west, east, bucket)["buckets"] == 1
+        delete(east, "held-west")
+        hold(east, bucket, "held-east", "ON")
+        hold(east, bucket, "released", "OFF")
+        delete(east, "released")
+        retain(east, bucket, "retained", "GOVERNANCE", 2)
+        east.s3.put_bucket_tagging(**tagged(bucket, "east"))
+    wait_until_connected(east, west)
+    wait_for_standby(bucket, east, west)
+
+    assert read(east.s3, bucket, "released") == "NoSuchKey"
+    assert read(east.s3, bucket, "secret") == "AccessDenied"
+    for key in ("held-west", "held-east", "released-west"):
+        assert east.s3.get_object_legal_hold(Bucket=bucket, Key=key)["LegalHold"]["Status"] == "ON"
+    assert east.s3.get_object_retention(Bucket=bucket, Key="retained")["Retention"] == compliance
+    assert east.s3.get_bucket_tagging(Bucket=bucket)["TagSet"][0]["Value"] == "east"
+    reported = [line for line in east.problems().splitlines() if bucket in line]
+    subjects = ['/held-west"', '/held-east"', '/released-west"', '/retained"', "setting tagging"]
+    assert [sum(one in line for line in reported) for one in subjects] == [1] * len(reported)
+    east.rest("DELETE", "namespace/notices")
+    assert bucket not in east.problems()
+    assert east.sql("SELECT FROM audit WHERE action = 'namespace.notice' AND subject = %s", bucket)
+
+
+def test_expiry_in_one_cell_hides_no_write_of_the_other(east, west):
+    bucket = protected(west, east)
+    old = {key: put(west, bucket, key, b"old") for key in ("expires-west", "expires-east")}
+    wait_for_standby(bucket, west, east)
+
+    def expire(cell, key):
+        # As if its X-Delete-At had just passed, which a client cannot time.
+        cell.sql("UPDATE version SET headers = headers || %s::jsonb WHERE id = %s", DUE, old[key])
+        cell.wait(lambda: cell.sql(SWEEP) and cell.sql(MARKERS, bucket), "the expiry")
+
+    with cut(east, west):
+        fail_over(west, east, bucket)
+        put(east, bucket, "expires-west", b"new")
+        put(west, bucket, "expires-east", b"new")
+        time.sleep(1)  # so that the markers are later
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(expire, (west, east), old))
+    wait_until_connected(east, west)
+    wait_for_standby(bucket, east, west)
+    assert [read(east.s3, bucket, key, VersionId=id_) for key, id_ in old.items()] == [b"old"] * 2
+    assert [read(east.s3, bucket, key) for key in old] == [b"new"] * 2
+
+
+def test_a_bucket_that_was_deleted_meanwhile_stays_closed_at_its_former_home(east, west):
+    bucket = protected(west, east)
+    with cut(east, west):
+        put(west, bucket, "unsent")
+        fail_over(west, east, bucket)
+        east.s3.delete_bucket(Bucket=bucket)
+    wait_until_connected(east, west)
+    west.wait(lambda: f"{bucket} was deleted" in west.problems(), "the report")
+    assert read(west.patient, bucket, "unsent") == "NoSuchBucket"
+    west.store.manage("namespace", "resolve", bucket, "--open")
+    assert read(east.patient, bucket, "unsent") == b"data"
