@@ -53,6 +53,7 @@ nav:
       - how-to/database.md
       - how-to/own-servers.md
       - namespace.md
+      - namespace-failover.md
       - repository/deploy/README.md
   - Move from MinIO:
       - how-to/coming-from-minio.md
