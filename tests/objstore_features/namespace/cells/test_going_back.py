@@ -69,7 +69,7 @@ def test_a_restore_takes_back_only_what_no_other_cell_has_a_part_in(east, west):
 
     east.wait(lambda: f"has lost the bucket {created}" in east.problems(), "the loss")
     assert read(east.s3, created, "k") == "ServiceUnavailable"
-    assert error_code(east.s3.create_bucket, Bucket=created) == "InvalidBucketState"
+    assert error_code(east.s3.create_bucket, Bucket=created) == "ServiceUnavailable"
     assert f"{deleted} was deleted" in east.problems()
     assert error_code(west.s3.head_bucket, Bucket=deleted) == "404"
     for bucket in (created, deleted):
