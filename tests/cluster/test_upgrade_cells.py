@@ -28,7 +28,12 @@ def upgrade(cell):
 def test_standbys_moves_and_failovers_work_between_the_releases(tmp_path, first):
     """East holds the directory."""
     check_out("b1a71524", tmp_path)
-    with joined_cells(before_start=lambda store: run_from(store, tmp_path)) as (east, west):
+
+    def as_released(store):
+        del store._settings["OBJSTORE_NAMESPACE_LEASE_ADDRESS"]
+        run_from(store, tmp_path)
+
+    with joined_cells(before_start=as_released) as (east, west):
         new, old = (west, east) if first == "west" else (east, west)
         pairs = {protected(new, old): (new, old), protected(old, new): (old, new)}
         erased = {bucket: put(east, bucket, "erased") for bucket in pairs}

@@ -60,7 +60,9 @@ TABLES = {
     ),
     "replication_transfer": "Deletes are sent as settings, and the rest follows from the versions.",
     "replication_plain_replica": "A tie, which an operator must accept.",
-    "import_item": "An import runs in one cell, and is started again in the other.",
+    **dict.fromkeys(
+        ("import_item", "import_version"), "An import runs in one cell, and is started again."
+    ),
 }
 
 
