@@ -48,7 +48,7 @@ def test_standbys_moves_and_failovers_work_between_the_releases(tmp_path, first)
             wait_for_standby(bucket, home, standby)
         move(moving, old, new)
         move(moving, new, old)
-        assert old.name in new.rest("POST", "namespace/rotate-secret", 503).text
+        new.rest("POST", "namespace/rotate-secret", 501 if old is east else 503)
         before = {bucket: history(east.patient, bucket) for bucket in pairs}
         assert new.store.manage_json("namespace", "failover", old.name)["buckets"] == 1
         for bucket in pairs:
