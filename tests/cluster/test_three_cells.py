@@ -5,7 +5,7 @@ import pytest
 from tests.support.cell_campaign import Campaign, three_cells, writable_at
 from tests.support.cells import error_code, isolated, protected, put, read, wait_for_standby
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1200)]
 
 
 def test_automatic_failover_from_its_start_to_the_removal_of_a_cell():

@@ -5,11 +5,13 @@ import select
 import socket
 import socketserver
 import threading
+import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 # The processes that made the last connections, which are likely to make the next.
 _recent = []
+_searching = threading.Lock()
 
 
 class _Forward(socketserver.BaseRequestHandler):
@@ -22,6 +24,8 @@ class _Forward(socketserver.BaseRequestHandler):
 
     def handle(self):
         if self.is_cut():
+            # etcd would try again ten times a second, and each attempt costs a search.
+            time.sleep(0 if self.server.is_cut else 1)
             return
         with suppress(OSError), socket.create_connection(self.server.target) as far:
             other = {self.request: far, far: self.request}
@@ -56,17 +60,30 @@ def relay(target_port, port=0):
 def _home_of(client_port, server_port):
     """The `OBJSTORE_HOME` of the process at the client's end of a connection; empty if unknown."""
     ends = f"0100007F:{client_port:04X} 0100007F:{server_port:04X}"
-    lines = [line for line in Path("/proc/net/tcp").read_text().splitlines() if ends in line]
-    wanted = {f"socket:[{line.split()[9]}]" for line in lines}
-    for pid in dict.fromkeys(
-        [*_recent, *filter(str.isdigit, os.listdir("/proc"))] if lines else ()
-    ):
-        with suppress(OSError):
-            if any(_link(f"/proc/{pid}/fd/{fd}") in wanted for fd in os.listdir(f"/proc/{pid}/fd")):
-                _recent[:] = [pid, *(one for one in _recent[:20] if one != pid)]
-                variables = Path(f"/proc/{pid}/environ").read_text(errors="replace").split("\0")
-                return dict(one.partition("=")[::2] for one in variables).get("OBJSTORE_HOME", "")
+    with _searching:
+        lines = [line for line in Path("/proc/net/tcp").read_text().splitlines() if ends in line]
+        # A socket that its process has closed has the inode 0.
+        if not (wanted := {f"socket:[{line.split()[9]}]" for line in lines} - {"socket:[0]"}):
+            return ""
+        for pid in _candidates():
+            with suppress(OSError):
+                directory = f"/proc/{pid}/fd"
+                if any(_link(f"{directory}/{fd}") in wanted for fd in os.listdir(directory)):
+                    _recent[:] = [pid, *(one for one in _recent[:20] if one != pid)]
+                    return _variables(pid).get("OBJSTORE_HOME", "")
     return ""
+
+
+def _candidates():
+    yield from list(_recent)
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        if pid not in _recent and "postgres" not in (_link(f"/proc/{pid}/exe") or "postgres"):
+            yield pid
+
+
+def _variables(pid):
+    variables = Path(f"/proc/{pid}/environ").read_text(errors="replace").split("\0")
+    return dict(one.partition("=")[::2] for one in variables)
 
 
 def _link(path):
