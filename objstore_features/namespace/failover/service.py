@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import socket
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -24,13 +25,13 @@ from objstore_features.namespace import membership, reconcile
 from objstore_features.namespace.directory import cells
 from objstore_features.namespace.failover import leases
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.models import AutoFailover, SyncState
+from objstore_features.namespace.models import AutoFailover, CellStatus, SyncState
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
 SITES = 3
 DEFAULT_MAX_LAG_S, LEAST_MAX_LAG_S, MOST_MAX_LAG_S = 3600, 60, 365 * 86_400
-_TIMEOUT_S = 60.0
+_TIMEOUT_S, _ASK_S = 60.0, 10.0
 
 
 def change(
@@ -84,6 +85,8 @@ def change_auto_failover(
     max_lag_s = max_lag_s or (row.max_lag_s if row else DEFAULT_MAX_LAG_S)
     address = cells.checked_addresses([witness], WITNESS_PORT)[0] if witness else None
     address = address or (row.members.get(WITNESS) if row and len(here.cells) < SITES else None)
+    if is_on is False and here.is_armed:
+        _require_lease_holders(here)
     is_sound = row is not None and row.members.get(WITNESS) == address and not _needs_repair(row)
     new = _new_service(here, address, max_lag_s) if is_on and not is_sound else None
     with transaction.atomic():
@@ -122,6 +125,23 @@ def offer_site(service_id: str | None) -> str:
 def member_directory(service_id: str) -> Path:
     """A host runs a member only if it has this. One that has lost its data must not vote again."""
     return config().home / "leases" / service_id
+
+
+def _require_lease_holders(here: Membership) -> None:
+    """A cell that is not told would take over from the others once they stop their renewals."""
+    if not any(site["is_up"] for site in describe()["sites"]):
+        return
+    without_lease = SyncState.objects.values_list("lease_report__without_lease", flat=True).get()
+    holders = [cell for cell in here.others if cell not in without_lease]
+    answers = calls.ask_all(here, holders, offer_site, timeout_s=_ASK_S, service_id=None)
+    recent = CellStatus.objects.filter(seen__gt=clock.now() - timedelta(seconds=leases.TTL_S))
+    in_touch = recent.filter(name__in=list(answers)).values_list("name", flat=True)
+    if apart := sorted({*holders} - {*in_touch}):
+        raise CellUnavailable(
+            f"Automatic failover stays on, because {', '.join(apart)} has a lease but is cut off"
+            " from the directory, and would take over. Reconnect it, or stop it and wait"
+            f" {leases.TTL_S} s."
+        )
 
 
 def _needs_repair(row: AutoFailover) -> bool:
