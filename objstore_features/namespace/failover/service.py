@@ -78,12 +78,12 @@ def change_auto_failover(
         raise InvalidArgument(
             "The limit of the lag is between a minute and a year.", field="max_lag_s"
         )
-    if not is_on and (witness or (max_lag_s and (row is None or is_on is False))):
+    if not is_on and (witness is not None or (max_lag_s and (row is None or is_on is False))):
         raise InvalidArgument("That needs automatic failover to be turned on.")
     if not here.is_directory:
         raise calls.directory_unavailable(here)
     max_lag_s = max_lag_s or (row.max_lag_s if row else DEFAULT_MAX_LAG_S)
-    address = cells.checked_addresses([witness], WITNESS_PORT)[0] if witness else None
+    address = None if witness is None else _checked_witness(witness)
     address = address or (row.members.get(WITNESS) if row and len(here.cells) < SITES else None)
     if is_on is False and here.is_armed:
         _require_lease_holders(here)
@@ -125,6 +125,15 @@ def offer_site(service_id: str | None) -> str:
 def member_directory(service_id: str) -> Path:
     """A host runs a member only if it has this. One that has lost its data must not vote again."""
     return config().home / "leases" / service_id
+
+
+def _checked_witness(given: str) -> str:
+    found = cells.checked_addresses([given], WITNESS_PORT) if given.strip(", ") else []
+    if len(found) != 1 or found[0].endswith(":65535"):
+        raise InvalidArgument(
+            "A witness has one HOST[:PORT], and uses the next port too.", field="witness"
+        )
+    return found[0]
 
 
 def _require_lease_holders(here: Membership) -> None:
