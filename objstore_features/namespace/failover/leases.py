@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
 
+from django.db.models import Exists
 from django.db.models.functions import Now
 
 from buckets.models import Bucket
@@ -18,7 +19,7 @@ from objstore_core.base.errors import StoreError
 from objstore_features.namespace import locks, membership
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import roles
-from objstore_features.namespace.models import Holding, Lease, Mirror
+from objstore_features.namespace.models import AutoFailover, Holding, Lease, Mirror
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
@@ -43,8 +44,10 @@ def follow_setting(here: Membership) -> None:
     """After automatic failover was turned on or off, or got a new lease service."""
     standbys = Mirror.objects.filter(purpose=Mirror.Purpose.STANDBY, state=Mirror.State.FOLLOWING)
     if not here.is_armed:
-        Mirror.objects.exclude(leased="").update(leased="")
-        Lease.objects.filter(fenced_at__isnull=False).update(fenced_at=None, safe_at=None)
+        # It may have been armed since `here` was read, and standbys then rely on these rows.
+        is_off = ~Exists(AutoFailover.objects.filter(is_armed=True))
+        Mirror.objects.filter(is_off).exclude(leased="").update(leased="")
+        Lease.objects.filter(is_off, fenced_at__isnull=False).update(fenced_at=None, safe_at=None)
     else:
         standbys.exclude(leased=here.lease_service).update(state=Mirror.State.COPYING)
     leased = Mirror.objects.exclude(leased="").values("bucket_id")
