@@ -61,6 +61,7 @@ def export(bucket: Bucket) -> Settings:
     holding = Holding.objects.filter(pk=bucket.id).first() or Holding()
     return {
         "revision": bucket.revision,
+        "at": statements.one("SELECT clock_timestamp()").timestamp(),
         "changed": {row.kind: row.changed.timestamp() for row in bucket.documents.defer("body")},
         "replication_deletes": _waiting_deletes(bucket, holding),
         "bucket": {name: getattr(bucket, name) for name in _COLUMNS},
@@ -98,11 +99,13 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     for key in settings["temp_url_keys"]:
         sealed = seal_key(key["id"], bytes.fromhex(key["secret"]))
         keys.get_or_create(id=key["id"], defaults=key | {"secret": sealed, "bucket": bucket})
+    received = {name: settings.get(name) for name in ("revision", "at", "changed", "ignores_ties")}
+    earlier = Holding.objects.get(pk=bucket.id).home_settings or {}
+    if earlier.get("revision") == received["revision"]:
+        received["at"] = earlier.get("at")  # or else every run would write to the journal
     Holding.objects.filter(pk=bucket.id).update(
         dormant=settings["dormant"],
-        home_settings={
-            name: settings.get(name) for name in ("revision", "changed", "ignores_ties")
-        },
+        home_settings=received,
         replication_deletes=settings.get("replication_deletes") or None,
     )
 

@@ -48,13 +48,16 @@ def merge_settings(
             if _digest(own.get(name)) == _digest(other.get(name)):
                 continue
             if received is not None:
-                is_news = is_free = _is_newer(name, received, exported)
+                is_news, is_free = True, _is_newer(name, received, exported)
             else:
                 base = (sent or {}).get(name, _digest(None))
                 is_news = sent is not None and _digest(other.get(name)) != base
                 is_free = _digest(own.get(name)) == base
             if is_news and not (is_free and _take(bucket, name, other.get(name))):
                 _report(bucket, f"The setting {name} differed in {cell}, and this cell's stays.")
+            elif received is not None and name not in exported["changed"]:
+                # Without a time, a change that this cell made after its return looks the same.
+                _report(bucket, f"The setting {name} was taken back from {cell}. Review it.")
         if theirs["bucket"]["object_lock"] and not bucket.object_lock:
             Bucket.objects.filter(pk=bucket.pk).update(object_lock=True, versioning="Enabled")
         for key in KmsKey.objects.filter(name__in=theirs.get("disabled_keys", ()), enabled=True):
@@ -81,6 +84,9 @@ def _is_newer(name: str, received: dict[str, Any], own: Settings) -> bool:
     theirs, ours = (received.get("changed") or {}).get(name), own["changed"].get(name)
     if theirs and ours:
         return bool(theirs > ours)
+    # After a rollback, this cell issues lower revisions again.
+    if ours and ours > (received.get("at") or ours):
+        return False
     return bool((received.get("revision") or 0) > own["revision"])
 
 
