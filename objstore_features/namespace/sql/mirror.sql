@@ -186,6 +186,10 @@ BEGIN
         RETURN mirror_merge(sent || (body - 'row'), old, versioning, moment);
     ELSIF the_action = 'delete' THEN
         result := mirror_remove(old, result);
+        -- It never arrived here, but a home that goes back in time may have it again.
+        IF old.id IS NULL THEN
+            PERFORM mirror_decline(jsonb_populate_record(NULL::version, sent));
+        END IF;
         -- Replacing a null version is no change of its own, so its successor's end must remove it.
         IF (body ->> 'has_no_null')::boolean THEN
             result := mirror_remove(
