@@ -43,10 +43,13 @@ def describe_copies(home: str) -> dict[str, tuple[str, bool]]:
     homed = NamespaceEntry.objects.filter(cell=home).values("id")
     roles = dict(BucketDocument.objects.filter(kind=ROLE).values_list("bucket_id", "body"))
     removing = set(Mirror.objects.filter(state="removing").values_list("bucket_id", flat=True))
+    backed = set(homed.filter(standby=here.cell).values_list("id", flat=True))
     found = {}
     for holding in Holding.objects.filter(pk__in=homed).exclude(pk__in=removing):
         if (role := roles.get(holding.pk, "")) in (STANDBY, FORMER, *_REASONS):
             reason = "its cell has gone back in time" if holding.went_back else holding.lacks
+            if role == STANDBY and holding.pk not in backed:
+                reason = "it is not the bucket's standby now, and may be out of date"
             is_leased = holding.home == home and holding.leased == here.lease_service != ""
             found[str(holding.pk)] = (reason or _REASONS.get(role, ""), is_leased)
     return found
@@ -85,7 +88,12 @@ def fail_over_buckets(
         _switch(here, [(one, moving[name]) for name, one in _named(entries, moving)], cell, actor)
     left = [entry.name for entry in entries if entry.name not in moving]
     incomplete = [(name, one) for name, one in chosen.items() if one.reason]
-    known = [lag_s for _, entry in _named(entries, moving) if (lag_s := lags(entry)) is not None]
+    # The home's reports say nothing about an incomplete copy, or about a move's former home.
+    behind = [
+        lags(entry) if moving[name][:2] == (entry.standby, "") else None
+        for name, entry in _named(entries, moving)
+    ]
+    known = [] if None in behind else [lag_s or 0.0 for lag_s in behind]
     return {
         "buckets": len(moving),
         "without_standby": len(left),
