@@ -42,6 +42,13 @@ SELECT name FROM bucket b WHERE id IN (TABLE shared_bucket) AND NOT EXISTS (
     SELECT FROM bucket_document WHERE bucket_id = b.id AND kind = 'cell_role') ORDER BY name
 """
 _DELETED = "SELECT name FROM bucket WHERE id NOT IN (SELECT id FROM namespace_bucket) ORDER BY name"
+# The cell may serve clients long before it has rejoined, and the name may be another bucket's.
+_CLOSE_DELETED = """
+INSERT INTO bucket_document (bucket_id, kind, body, revision)
+SELECT id, 'cell_role', 'orphaned', 0 FROM bucket
+ WHERE id NOT IN (SELECT id FROM namespace_bucket) AND id NOT IN (SELECT id FROM later.bucket)
+    ON CONFLICT (bucket_id, kind) DO UPDATE SET body = excluded.body
+"""
 _LOST = """
 SELECT e.name FROM namespace_bucket e JOIN namespace n ON n.cell = e.cell
  WHERE e.state = 'active' AND e.id NOT IN (SELECT id FROM bucket) ORDER BY e.name
@@ -71,6 +78,7 @@ def keep_the_rest(stage: Staged) -> list[str]:
     for table, where in (dict.fromkeys(_NAMESPACE, "true") | OF_BUCKETS).items():
         stage.drop(table, where)
         stage.take(table, where)
+    stage.run(_CLOSE_DELETED)
     resolve = "`objstore namespace resolve`"
     sentences = {
         _HOMES: "The bucket {} stays as it is now, because it has a standby or has moved here.",

@@ -124,7 +124,8 @@ def diverge(entry: NamespaceEntry) -> None:
 def orphan(bucket_id: UUID) -> None:
     """Close a home whose bucket was deleted or has moved away. An operator decides about it."""
     with locked(bucket_id) as (bucket, role):
-        if role in (HOME, FENCED):
+        # A restore sets the role, and leaves the rest to this.
+        if role in (HOME, FENCED, ORPHANED):
             Holding.objects.get_or_create(pk=bucket_id)
             Mirror.objects.filter(bucket_id=bucket_id).delete()
             set_role(bucket, ORPHANED)
