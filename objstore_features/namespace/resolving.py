@@ -110,7 +110,9 @@ def rename(name: str, new_name: str, actor: str) -> None:
         own.update(bucket_name=new_name)
         Tombstone.objects.filter(pk=bucket.id).delete()
         roles.set_role(bucket, roles.HOME)
-        if Holding.objects.filter(pk=bucket.id).update(ticket=None, went_back=False):
+        if Holding.objects.filter(pk=bucket.id).update(
+            ticket=None, went_back=False, lacks="", leased="", home_settings=None
+        ):
             settings.resume(bucket)
         claims.claim(bucket)
         audit.record(actor, "bucket.rename", new_name, tenant_id=bucket.tenant_id, former=name)
@@ -120,8 +122,10 @@ def merge(name: str, actor: str) -> None:
     """Send an earlier copy's versions to the bucket's home, also those that were deleted since."""
     with roles.locked(_find(name).id) as (bucket, role):
         entry = NamespaceEntry.objects.filter(id=bucket.id).first()
-        if role != directory.ORPHANED or entry is None:
+        if role != directory.ORPHANED or entry is None or entry.cell == membership.require().cell:
             raise InvalidBucketState(f"This cell has no closed copy of {name} that has a home.")
+        # Another cell's copy of a deleted bucket may have been opened at this copy's own epoch.
+        Holding.objects.filter(pk=bucket.id, epoch__gte=entry.epoch).update(epoch=entry.epoch - 1)
         roles.diverge(entry)
         audit.record(actor, "bucket.merge", name, tenant_id=bucket.tenant_id)
 
