@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import timedelta
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
@@ -25,16 +26,17 @@ from objstore_features.namespace.directory import claims, names
 from objstore_features.namespace.failover import plan
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import roles, settings
-from objstore_features.namespace.models import Holding, Mirror, Notice, Tombstone
+from objstore_features.namespace.models import Holding, Mirror, Notice, PendingItem, Tombstone
 from objstore_features.namespace.notices import Kind
 from objstore_features.namespace.transport import calls
 
 # A deleted bucket's standby is removed within this time, if its home is there to ask for that.
 _UNLISTED_FOR = timedelta(minutes=1)
 _RESOLVE = "objstore namespace resolve"
-_LOCKED = (
-    "SELECT key FROM version WHERE bucket_id = %s AND (lock_hold OR lock_until > now()) LIMIT 1"
-)
+_LOCKED = """
+SELECT key FROM version WHERE bucket_id = %(bucket)s AND (lock_hold OR lock_until > now())
+   AND (%(only)s::uuid[] IS NULL OR id = ANY (%(only)s)) LIMIT 1
+"""
 
 
 def find_losses(here: Membership) -> None:
@@ -149,9 +151,10 @@ def discard(name: str, actor: str) -> None:
 
 def _remove(bucket: Bucket, *, is_lost: bool) -> None:
     with roles.locked(bucket.id) as (bucket, role):
-        if role != directory.ORPHANED and not is_lost:
+        unsendable = _unsendable(bucket) if role == directory.DIVERGED else None
+        if role != directory.ORPHANED and not is_lost and not unsendable:
             _require_unlisted(bucket, role)
-        if locked := statements.one(_LOCKED, bucket.id):
+        if locked := statements.one(_LOCKED, bucket=bucket.id, only=unsendable):
             raise InvalidBucketState(
                 f"{locked!r} is locked, so this copy cannot be discarded. Open or merge it."
             )
@@ -159,6 +162,16 @@ def _remove(bucket: Bucket, *, is_lost: bool) -> None:
         roles.set_role(bucket, directory.ORPHANED)
     while not roles.remove_some(bucket.id, (directory.ORPHANED,)):
         pass
+
+
+def _unsendable(bucket: Bucket) -> list[UUID] | None:
+    """What a merge has failed to send, if it has sent everything else."""
+    merges = Mirror.objects.filter(bucket_id=bucket.id, purpose=Mirror.Purpose.MERGE)
+    left = PendingItem.objects.filter(mirror__in=merges.filter(scan__isnull=True))
+    elsewhere = NamespaceEntry.objects.filter(id=bucket.id).exclude(cell=membership.require().cell)
+    if left.filter(last_error="").exists() or not elsewhere.exists():
+        return None
+    return list(left.values_list("item_id", flat=True)) or None
 
 
 def _find(name: str) -> Bucket:
@@ -171,6 +184,8 @@ def _require_unlisted(bucket: Bucket, role: str) -> None:
     if role not in directory.COPIES or NamespaceEntry.objects.filter(id=bucket.id).exists():
         if role == directory.ORPHANED:
             raise InvalidBucketState(f"{bucket} has a home elsewhere. Use --merge or --discard.")
+        if role == directory.DIVERGED:
+            raise InvalidBucketState(f"This copy of {bucket} is still being merged into its home.")
         raise InvalidBucketState(f"The name {bucket} is not in conflict.")
 
 
