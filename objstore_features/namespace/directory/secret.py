@@ -5,6 +5,7 @@ Every cell passes each stage before any enters the next, so any two can always t
 
 from __future__ import annotations
 
+import hashlib
 import os
 import time
 
@@ -47,7 +48,8 @@ def rotate_secret(actor: str) -> None:
 
 @operation
 def read_secrets() -> list[str]:
-    return [one.hex() for one in membership.require().secrets]
+    """Their digests. A removed cell can ask this until the rotation ends."""
+    return [hashlib.sha256(one).hexdigest() for one in membership.require().secrets]
 
 
 @operation
