@@ -36,6 +36,12 @@ def check_settings(bucket_settings: Settings) -> list[str]:
         control.storage_columns(tenant_id, bucket_settings["storage_policy"])
     except StoreError:
         found.append(f"the drives for the storage policy {bucket_settings['storage_policy']}")
+    unusable = KmsKey.objects.filter(
+        name__in=bucket_settings.get("enabled_keys", ()), enabled=False
+    )
+    found += [
+        f"an enabled KMS key {key} (it is disabled there)" for key in unusable.order_by("name")
+    ]
     return found + _enabled_keys(bucket_settings)
 
 

@@ -293,6 +293,7 @@ class Sender:
         exported = settings.export(bucket)
         disabled = KmsKey.objects.filter(name__in=uses.get("keys", ()), enabled=False)
         exported["disabled_keys"] = list(disabled.values_list("name", flat=True))
+        exported["enabled_keys"] = sorted({*uses.get("keys", ())} - {*exported["disabled_keys"]})
         exported["ties"] = ties.of_cdn(bucket)
         if self.mirror.purpose == Mirror.Purpose.STANDBY and not self.mirror.ignores_ties:
             exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
