@@ -168,6 +168,7 @@ def _unsendable(bucket: Bucket) -> list[UUID] | None:
     """What a merge has failed to send, if it has sent everything else."""
     merges = Mirror.objects.filter(bucket_id=bucket.id, purpose=Mirror.Purpose.MERGE)
     left = PendingItem.objects.filter(mirror__in=merges.filter(scan__isnull=True))
+    left = left.exclude(kind=PendingItem.SETTINGS)
     elsewhere = NamespaceEntry.objects.filter(id=bucket.id).exclude(cell=membership.require().cell)
     if left.filter(last_error="").exists() or not elsewhere.exists():
         return None
