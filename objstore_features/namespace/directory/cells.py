@@ -137,9 +137,14 @@ def rotate_secret(actor: str) -> None:
     here = membership.require()
     if here.is_directory:
         secret.rotate_secret(actor)
-    else:
+        return
+    try:
         name = secret.rotate_secret.__name__
         calls.call(here, here.directory, name, timeout_s=secret.TIMEOUT_S, actor=actor)
+    except CellUnavailable:
+        # The call's own probes use the former secret, so it may be given up before its answer.
+        if not secret.await_rotation(here):
+            raise
 
 
 @operation

@@ -22,7 +22,7 @@ from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
 ACCEPT, USE, FORGET = "accept", "use", "forget"
-TIMEOUT_S = 120.0
+TIMEOUT_S, _FINISH_S = 120.0, 30.0
 # Until every process of a cell has read its membership again.
 _SETTLE_S = 4 * namespace.POLL_S
 
@@ -44,6 +44,19 @@ def rotate_secret(actor: str) -> None:
         JoinToken.objects.all().delete()
         Notice.objects.filter(kind=notices.Kind.SECRET).delete()
         audit.record(actor, "namespace.rotate_secret", here.cell)
+
+
+def await_rotation(before: Membership) -> bool:
+    """Whether a rotation that has begun since then ends at every cell."""
+    deadline = time.monotonic() + _FINISH_S
+    while (here := membership.require()).secrets != before.secrets and time.monotonic() < deadline:
+        if here.secret != before.secret and not here.other_secret:
+            held = calls.ask_all(here, list(here.cells), read_secrets)
+            if all(held.get(cell) == held[here.cell] for cell in here.cells):
+                time.sleep(_SETTLE_S)
+                return True
+        time.sleep(namespace.POLL_S)
+    return False
 
 
 @operation

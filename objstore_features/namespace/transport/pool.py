@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import CellUnavailable
+from objstore_features.namespace import membership
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.transport import trust
 from objstore_features.namespace.transport.connection import Connection
@@ -133,8 +134,21 @@ class Pool:
         finally:
             if connection is not None:
                 connection.close()
+        if (successor := self._successor()) is not None and await successor.is_alive():
+            return True
         self._mark_down()
         return False
+
+    def _successor(self) -> Pool | None:
+        """After a rotation of the secret, it vouches for the cell to requests that still wait."""
+        here = membership.current
+        if here is None or self.cell not in here.cells:
+            return None
+        return (
+            None
+            if trust.credential(here, self.cell) == self.credential
+            else pool_of(here, self.cell)
+        )
 
     def _mark_down(self) -> None:
         while self._idle:
