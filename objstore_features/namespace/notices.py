@@ -44,7 +44,7 @@ def lines() -> list[str]:
     found += [f"{one.created:%Y-%m-%d %H:%M:%S} UTC: {one.text}" for one in past[:_MAX_LISTED]]
     if count := past.count():
         found.append(
-            f"The audit log has the {counted(count, 'notice')} of conflicts and failovers. Clear"
-            " them here with `objstore namespace dismiss`."
+            f"`objstore namespace dismiss` clears this cell's {counted(count, 'notice')} of"
+            " conflicts and failovers. The audit log keeps each one."
         )
     return found
