@@ -84,7 +84,8 @@ def change_auto_failover(
         raise calls.directory_unavailable(here)
     max_lag_s = max_lag_s or (row.max_lag_s if row else DEFAULT_MAX_LAG_S)
     address = None if witness is None else _checked_witness(witness)
-    address = address or (row.members.get(WITNESS) if row and len(here.cells) < SITES else None)
+    if address is None and row and (len(here.cells) < SITES or not _needs_repair(row)):
+        address = row.members.get(WITNESS)
     if is_on is False and here.is_armed:
         _require_lease_holders(here)
     is_sound = row is not None and row.members.get(WITNESS) == address and not _needs_repair(row)

@@ -15,6 +15,7 @@ from buckets.configuration.replication import ReplicationConfiguration
 from buckets.models import DOCUMENT_KINDS, Bucket, TempUrlKey
 from objstore_core.base.errors import OperationAborted
 from objstore_core.kms.models import KmsKey
+from objstore_core.tenants.models import Audit
 from objstore_features.namespace import notices
 from objstore_features.namespace.directory import arns
 from objstore_features.namespace.mirror import roles, settings
@@ -43,6 +44,7 @@ def merge_settings(
             documents = theirs["documents"]
             documents["policy"] = arns.translate(documents["policy"], theirs["principals"])
         exported = settings.export(bucket)
+        exported["changed"] = _deletions(bucket) | exported["changed"]
         own, other = _by_name(exported), _by_name(theirs)
         for name in sorted(own.keys() | other.keys()):
             if _digest(own.get(name)) == _digest(other.get(name)):
@@ -77,6 +79,12 @@ def _by_name(exported: Settings) -> dict[str, Any]:
 def _digest(value: Any) -> str:
     encoded = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
     return hashlib.blake2b(encoded, digest_size=8).hexdigest()
+
+
+def _deletions(bucket: Bucket) -> dict[str, float]:
+    """When each kind of setting was last deleted here. Only the audit log records that."""
+    entries = Audit.objects.filter(subject=bucket.name, action="bucket.document.delete")
+    return {one.detail["kind"]: one.at.timestamp() for one in entries.order_by("at")}
 
 
 def _is_newer(name: str, received: dict[str, Any], own: Settings) -> bool:

@@ -63,6 +63,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
     wanted jsonb := '{}';
     is_retained boolean := old.lock_until > clock_timestamp();
+    kept_until timestamptz := greatest(old.lock_until, sent.lock_until);
 BEGIN
     IF NOT old.lock_hold AND mirror_has_new_hold(sent, old.hold_changed_at, unsent_since) THEN
         wanted := jsonb_build_object('lock_hold', true, 'hold_changed_at', greatest(
@@ -84,6 +85,11 @@ BEGIN
         PERFORM mirror_conflict(old, format(
             'had %s retention until %s in one cell, and %s until %s in the other. The stronger one stays.',
             lower(old.lock_mode), old.lock_until, lower(sent.lock_mode), sent.lock_until));
+    ELSIF coalesce(wanted ->> 'lock_mode', old.lock_mode) = 'GOVERNANCE' AND kept_until > clock_timestamp()
+          AND sent.lock_until IS DISTINCT FROM old.lock_until THEN
+        -- One side may have shortened or removed it, which leaves no trace.
+        PERFORM mirror_conflict(old, format(
+            'had governance retention until %s in only one cell. It stays.', kept_until));
     END IF;
     IF wanted <> '{}' THEN
         PERFORM mirror_amend(old, wanted);

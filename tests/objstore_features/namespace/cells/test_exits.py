@@ -76,6 +76,8 @@ def test_a_merge_that_cannot_finish_can_be_given_up(east, west):
 def test_a_home_that_was_rolled_back_keeps_a_new_policy_and_revives_nothing(east, west):
     bucket = protected(west, east)
     put(west, bucket, "secret")
+    rules = {"CORSRules": [{"AllowedMethods": ["GET"], "AllowedOrigins": ["*"]}]}
+    west.s3.put_bucket_cors(Bucket=bucket, CORSConfiguration=rules)
     wait_for_standby(bucket, west, east)
     east.link.is_cut = True
     erased = put(west, bucket, "erased")
@@ -92,6 +94,7 @@ def test_a_home_that_was_rolled_back_keeps_a_new_policy_and_revives_nothing(east
     resource = f"arn:aws:s3:::{bucket}/secret"
     statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": resource}
     west.patient.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [statement]}))
+    west.s3.delete_bucket_cors(Bucket=bucket)
     east.link.is_cut = False
     west.wait(lambda: west.sql(tagging, bucket), "the tags to come back")
     wait_for_standby(bucket, west, east)
@@ -99,6 +102,7 @@ def test_a_home_that_was_rolled_back_keeps_a_new_policy_and_revives_nothing(east
         "AccessDenied",
         "NoSuchKey",
     ]
+    assert error_code(west.s3.get_bucket_cors, Bucket=bucket) == "NoSuchCORSConfiguration"
     assert "tagging was taken back from east" in west.problems()
     west.rest("DELETE", "namespace/notices")
     wait_until_connected(east, west)

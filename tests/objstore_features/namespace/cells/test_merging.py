@@ -47,10 +47,11 @@ def tagged(bucket, value):
 
 def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, west):
     bucket = protected(west, east, ObjectLockEnabledForBucket=True)
-    keys = ("held-west", "held-east", "released", "released-west", "retained", "secret")
+    keys = ("held-west", "held-east", "released", "released-west", "retained", "lifted", "secret")
     ids = {key: put(west, bucket, key) for key in keys}
     for key in ("released", "released-west"):
         hold(west, bucket, key, "ON")
+    governance = retain(west, bucket, "lifted", "GOVERNANCE", 1)
     wait_for_standby(bucket, west, east)
 
     def delete(cell, key):
@@ -60,6 +61,9 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
         hold(west, bucket, "held-west", "ON")
         delete(west, "held-east")
         hold(west, bucket, "released-west", "OFF")
+        west.s3.put_object_retention(
+            Bucket=bucket, Key="lifted", Retention={}, BypassGovernanceRetention=True
+        )
         compliance = retain(west, bucket, "retained", "COMPLIANCE", 1)
         west.s3.put_bucket_policy(**denying(bucket, "secret"))
         west.s3.put_bucket_tagging(**tagged(bucket, "west"))
@@ -78,9 +82,11 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
     for key in ("held-west", "held-east", "released-west"):
         assert east.s3.get_object_legal_hold(Bucket=bucket, Key=key)["LegalHold"]["Status"] == "ON"
     assert east.s3.get_object_retention(Bucket=bucket, Key="retained")["Retention"] == compliance
+    assert east.s3.get_object_retention(Bucket=bucket, Key="lifted")["Retention"] == governance
     assert east.s3.get_bucket_tagging(Bucket=bucket)["TagSet"][0]["Value"] == "east"
     reported = [line for line in east.problems().splitlines() if bucket in line]
-    subjects = ['/held-west"', '/held-east"', '/released-west"', '/retained"', "setting tagging"]
+    named = ("held-west", "held-east", "released-west", "retained", "lifted")
+    subjects = [*(f'/{key}"' for key in named), "setting tagging"]
     assert [sum(one in line for line in reported) for one in subjects] == [1] * len(reported)
     east.rest("DELETE", "namespace/notices")
     assert bucket not in east.problems()
