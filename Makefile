@@ -17,6 +17,8 @@ PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorde
 # TESTS=PATH runs all tests below PATH, whichever of the two suites they belong to (see tests/system.txt).
 TESTS ?=
 SELECT = $(or $(TESTS),--suite $(1) tests)
+# Its leases last seconds, and would end by themselves if other tests' stores shared two cores with it.
+ALONE := tests/cluster/test_three_cells.py
 COVERAGE := $(PYTHON) -m coverage
 
 .PHONY: help venv venv-dev run run-regions run-cluster venv-test test test-system test-quick test-extended coverage lint types docs docs-serve format bench chaos cluster-test deploy-check clients conformance swift-conformance fuzz lock clean
@@ -72,7 +74,8 @@ test: $(if $(TESTS),venv-test,venv) ## Test every package on real PostgreSQL and
 
 test-system: venv-test ## Run the other tests of CI: clusters, faults, upgrades, real clients and a browser
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) --durations 15 $(call SELECT,system)
+	$(PYTHON) -m pytest $(PYTEST_FLAGS) --durations 15 $(call SELECT,system) $(if $(TESTS),,--ignore $(ALONE))
+	$(if $(TESTS),,$(PYTHON) -m pytest $(ALONE))
 
 # Measuring slows every process down, hence the longer timeout. A failed test fails the target, but after the report.
 MEASURE = $(COVERAGE) run -m pytest $(PYTEST_FLAGS) --timeout 900 --junitxml build/coverage/$(1).xml $(call SELECT,$(1))
