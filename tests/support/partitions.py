@@ -4,23 +4,31 @@ import os
 import select
 import socket
 import socketserver
+import struct
 import threading
 import time
 from contextlib import contextmanager, suppress
+from functools import lru_cache
 from pathlib import Path
 
 # The processes that made the last connections, which are likely to make the next.
 _recent = []
 _searching = threading.Lock()
+_SOCK_DIAG, _BY_FAMILY = 4, 20
 
 
 class _Forward(socketserver.BaseRequestHandler):
-    source = None
+    # The homes that are known not to be the client's.
+    passed = frozenset()
 
     def is_cut(self):
-        if self.server.refused and self.source is None:
-            self.source = _home_of(self.client_address[1], self.server.server_address[1])
-        return self.server.is_cut or self.source in self.server.refused
+        if self.server.is_cut:
+            return True
+        if homes := self.server.refused - self.passed:
+            if _is_from(homes, self.client_address, self.server.server_address):
+                return True
+            self.passed |= homes
+        return False
 
     def handle(self):
         if self.is_cut():
@@ -57,35 +65,53 @@ def relay(target_port, port=0):
             server.shutdown()
 
 
-def _home_of(client_port, server_port):
-    """The `OBJSTORE_HOME` of the process at the client's end of a connection; empty if unknown."""
-    ends = f"0100007F:{client_port:04X} 0100007F:{server_port:04X}"
+def _is_from(homes, client, server):
+    """Whether the connection's client is a process of a store with one of these homes.
+
+    Cut-off cells connect dozens of times a second, so a slow answer would cut off the others too.
+    """
+    if not (inode := _inode_of(client, server)):
+        return True  # the client has given up
     with _searching:
-        lines = [line for line in Path("/proc/net/tcp").read_text().splitlines() if ends in line]
-        # A socket that its process has closed has the inode 0.
-        if not (wanted := {f"socket:[{line.split()[9]}]" for line in lines} - {"socket:[0]"}):
-            return ""
-        for pid in _candidates():
+        for pid in _processes_of(homes):
             with suppress(OSError):
                 directory = f"/proc/{pid}/fd"
-                if any(_link(f"{directory}/{fd}") in wanted for fd in os.listdir(directory)):
+                if f"socket:[{inode}]" in (_link(directory, fd) for fd in os.listdir(directory)):
                     _recent[:] = [pid, *(one for one in _recent[:20] if one != pid)]
-                    return _variables(pid).get("OBJSTORE_HOME", "")
-    return ""
+                    return True
+    return False
 
 
-def _candidates():
-    yield from list(_recent)
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        if pid not in _recent and "postgres" not in (_link(f"/proc/{pid}/exe") or "postgres"):
-            yield pid
+def _inode_of(client, server):
+    """Of the client's socket, as sock_diag(7) gives it; 0 if it is closed."""
+    ends = struct.pack(
+        "!HH16s16s", client[1], server[1], socket.inet_aton(client[0]), socket.inet_aton(server[0])
+    )
+    query = struct.pack("BBxxi", socket.AF_INET, socket.IPPROTO_TCP, -1) + ends
+    query += struct.pack("Iii", 0, -1, -1)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _SOCK_DIAG) as kernel:
+        kernel.send(struct.pack("IHHII", 16 + len(query), _BY_FAMILY, 1, 0, 0) + query)
+        answer = kernel.recv(4096)
+    is_found = struct.unpack_from("H", answer, 4)[0] == _BY_FAMILY
+    return struct.unpack_from("I", answer, 84)[0] if is_found else 0
 
 
-def _variables(pid):
-    variables = Path(f"/proc/{pid}/environ").read_text(errors="replace").split("\0")
-    return dict(one.partition("=")[::2] for one in variables)
+def _processes_of(homes):
+    entries = [(one.name, one.inode()) for one in os.scandir("/proc") if one.name.isdigit()]
+    found = [pid for pid, inode in entries if _home_of(pid, inode) in homes]
+    return sorted(found, key=lambda pid: _recent.index(pid) if pid in _recent else len(_recent))
 
 
-def _link(path):
+@lru_cache(10_000)
+def _home_of(pid, _inode):
+    """The inode of its directory tells it from an earlier process with that id."""
     with suppress(OSError):
-        return os.readlink(path)
+        if "postgres" not in Path(f"/proc/{pid}/exe").readlink().name:
+            variables = Path(f"/proc/{pid}/environ").read_text(errors="replace").split("\0")
+            return dict(one.partition("=")[::2] for one in variables).get("OBJSTORE_HOME")
+    return None
+
+
+def _link(directory, name):
+    with suppress(OSError):
+        return os.readlink(f"{directory}/{name}")
