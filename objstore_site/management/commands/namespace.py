@@ -47,6 +47,19 @@ class Command(NounCommand):
         )
         _own_options(join)
         self.verb("status", self.status, "Show the cells, this cell's mirrors, and problems.")
+        self._set_verb()
+        self.verb("promote", self.promote, "Move the directory to this cell.")
+        self._failover_verbs()
+        self.verb("rotate-secret", self.rotate_secret, "Replace the secret that the cells share.")
+        self.verb("dismiss", self.dismiss, "Clear this cell's notices of conflicts and failovers.")
+        remove = self.verb("remove", self.remove, "Remove a cell that is shut down for good.")
+        remove.add_argument("cell", metavar="CELL", help="The cell's name.")
+        remove.add_argument(
+            "--forget-buckets", action="store_true", help="Free the names of the buckets it had."
+        )
+        self._resolve_verb()
+
+    def _set_verb(self) -> None:
         change = self.verb("set", self.set, "Change one cell, or all of them.")
         change.add_argument(
             "cell", metavar="CELL", nargs="?", help="The cell to change; default: all cells."
@@ -77,15 +90,8 @@ class Command(NounCommand):
             type=_seconds,
             help="A standby that is further behind does not take over by itself. Default: 1h.",
         )
-        self.verb("promote", self.promote, "Move the directory to this cell.")
-        self._failover_verbs()
-        self.verb("rotate-secret", self.rotate_secret, "Replace the secret that the cells share.")
-        self.verb("dismiss", self.dismiss, "Clear this cell's notices of conflicts and failovers.")
-        remove = self.verb("remove", self.remove, "Remove a cell that is shut down for good.")
-        remove.add_argument("cell", metavar="CELL", help="The cell's name.")
-        remove.add_argument(
-            "--forget-buckets", action="store_true", help="Free the names of the buckets it had."
-        )
+
+    def _resolve_verb(self) -> None:
         resolve = self.verb("resolve", self.resolve, "Decide about a closed or lost bucket here.")
         resolve.add_argument("bucket", metavar="NAME", help="The bucket's present name.")
         how = resolve.add_mutually_exclusive_group(required=True)
