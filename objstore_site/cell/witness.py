@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import shutil
 import signal
 import sys
 from contextlib import suppress
@@ -74,9 +73,8 @@ def _member(directory: Path, token: str | None, listen: str | None) -> Member:
     if why := taken_port(ip, (int(port), int(port) + 1)):
         raise InvalidArgument(f"{why} Stop an earlier witness, or give --listen.")
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    # The data of other services stays, since this token may be an outdated one.
     (directory / service.id).mkdir(exist_ok=True)
-    if saved.exists() and (former := LeaseService.from_token(saved.read_text()).id) != service.id:
-        shutil.rmtree(directory / former, ignore_errors=True)
     replace_durably(saved, service.token() + "\n")
     return Member(service, WITNESS, directory / service.id, ip, int(port))
 
