@@ -30,6 +30,7 @@ FLAGS = {
     "--database-url": "database.url",
     "--redis-url": "redis.url",
     "--default-policy": "coding.default_policy",
+    "--apply": "cluster.apply",
     "--log-level": "logs.level",
 }
 

@@ -39,6 +39,7 @@ def setting(
 class Database:
     """PostgreSQL stores the metadata and the job queue."""
     url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
+    allow_foreign_tables: bool = setting("false", "Create a new store's tables in a database that already holds those of another application.")
     shared_buffers: int = setting("256MiB", "Page cache of the embedded server. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_within("16MiB", "1TiB"))
     reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is 1 GiB or a tenth of the disk, whichever is less.", kind=text.optional_size)
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
@@ -70,6 +71,8 @@ class S3:
     region: str = setting("us-east-1", "Region name clients sign for.")
     any_region: bool = setting("false", "Accept any region in signatures and in CreateBucket, as a MinIO without a region does.")
     minio_routes: bool = setting("true", "Serve MinIO's health checks and admin API under `/minio/`. Turn it off to give those paths back to a bucket named `minio`.")
+    default_cors_origins: tuple[str, ...] = setting("", "Origins that browsers may use with a bucket that has no CORS rules; `*` and `?` are wildcards. `objstore server` takes them from `MINIO_API_CORS_ALLOW_ORIGIN`, or allows all.")
+    empty_put_without_length: bool = setting("false", "Take a PUT with neither `Content-Length` nor `Transfer-Encoding` as empty, as `objstore server` does. Otherwise it gets 411, as at AWS.")
     domains: tuple[str, ...] = setting("localhost,s3.localhost", "Domains for virtual-hosted addressing (`bucket.DOMAIN`).")
     inflight: int = setting("1024", "Maximum concurrent requests per worker; further requests get 503 SlowDown.", kind=text.positive)
     retry_after_s: int = setting("1", "Seconds in the `Retry-After` header of a 503.", kind=text.positive)
@@ -363,6 +366,8 @@ class Cluster:
     admin_user: str = setting("", "Name of the console's first user; `admin` at first if empty. If it was also the root access key, a new name deletes that key.", env="OBJSTORE_ADMIN_USER")
     admin_password: str = setting("", "Password of the console's user `admin`, set at each start; generated if empty.", env="OBJSTORE_ADMIN_PASSWORD")
     minio_webhooks: bool = setting("false", "Register the event targets of `MINIO_NOTIFY_WEBHOOK_*` at each start, as `objstore server` does.", env="OBJSTORE_MINIO_WEBHOOKS")
+    apply: Path | None = setting("", "File of tenants, buckets and users that is applied at each start, before the store is ready.", kind=text.optional_path, env="OBJSTORE_APPLY")
+    default_buckets: str = setting("", "Buckets of the first tenant that each start creates if they are missing, such as `a,b:download`. `objstore server` also takes `MINIO_DEFAULT_BUCKETS` and empty directories.", env="OBJSTORE_DEFAULT_BUCKETS")
 
 
 @dataclass(frozen=True, kw_only=True)
