@@ -7,6 +7,7 @@ there already is left alone.
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import Any
 
 from django.core.management.base import CommandParser
@@ -81,6 +82,12 @@ class Command(StoreCommand):
                 describe_durability(policy(default_policy.current()), disks.in_service(devices))
             )
         home.warnings.unlink(missing_ok=True)
+        self._prepare_credentials(current, home)
+        if current.cluster.default_buckets:
+            default_buckets = import_module("objstore_site.declarations.default_buckets")
+            _warn(home, default_buckets.create_missing(current))
+
+    def _prepare_credentials(self, current: Config, home: Home) -> None:
         if membership.has_joined(current.home):
             _warn_of_unused(current, "the cluster's first host")
             return  # the first host keeps the first key and the admin's password
@@ -111,7 +118,12 @@ def _warn_of_unused(current: Config, responsible: str) -> None:
             "MINIO_NOTIFY_WEBHOOK_* has no effect here. Register the targets with"
             " `objstore events add NAME --format minio`."
         )
+    _warn(Home(current.home), lines)
+
+
+def _warn(home: Home, lines: list[str]) -> None:
+    """Add to the lines that the runner shows."""
     if lines:
-        home = Home(current.home)
         home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
-        home.warnings.write_text("\n".join(lines))
+        earlier = home.warnings.read_text().splitlines() if home.warnings.exists() else []
+        home.warnings.write_text("\n".join(earlier + lines))

@@ -1,0 +1,1 @@
+"""Declared resources: `objstore apply`, `objstore export`, and what each start creates."""

@@ -1,0 +1,1 @@
+from tests.support.in_process.fixtures import *  # noqa: F403
