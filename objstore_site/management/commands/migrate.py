@@ -22,11 +22,14 @@ from psycopg.errors import DeadlockDetected, LockNotAvailable
 from objects.maintenance import indexes
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_site.command_line.guard import refuse_with_data
-from objstore_site.preparation import functions
+from objstore_site.preparation import foreign_tables, functions, recorded_sql
 
 _LOCK_TIMEOUT = "SET LOCAL lock_timeout = '2s'"
 _ATTEMPTS = 30
 _AGAIN_AFTER_S = 2.0
+_NEED_DJANGO = (
+    "app_label", "check_unapplied", "fake", "fake_initial", "plan", "prune", "run_syncdb",
+)  # fmt: skip
 _HELP = {
     "app_label": "Migrate only this application; default: all.",
     "migration_name": "Stop after this migration. A store with data cannot go backward.",
@@ -72,12 +75,28 @@ class Command(StoreCommand, migrate.Command):
             with connections[options["database"]].cursor() as cursor:
                 functions.be_alone(cursor)
                 cursor.execute(_LOCK_TIMEOUT)
+            if options["prune"] or not only_looks:
+                foreign_tables.refuse(connections[options["database"]])
             if harm := _harm(options, only_looks):
                 refuse_with_data(harm)
-            super().handle(*args, **options)
+            if not self._apply_recorded_sql(options):
+                super().handle(*args, **options)
             if options["app_label"] is None and not only_looks:
                 functions.install()
                 indexes.ensure()
+
+    def _apply_recorded_sql(self, options: dict[str, Any]) -> bool:
+        """Whether that has left nothing for Django to do."""
+        if any(options[name] for name in _NEED_DJANGO):
+            return False
+        executor = MigrationExecutor(connections[options["database"]])
+        executor.loader.check_consistent_history(executor.connection)
+        pending = [one for one, _ in executor.migration_plan(executor.loader.graph.leaf_nodes())]
+        applied = recorded_sql.apply(executor, pending)
+        if options["verbosity"]:
+            for migration in applied:
+                self.stdout.write(f"  Applying {migration}... OK")
+        return bool(applied) and applied == pending
 
 
 def _harm(options: dict[str, Any], only_looks: bool) -> str:

@@ -17,7 +17,7 @@ from django.db.migrations.loader import MigrationLoader
 
 from objstore_site.local.waiting import wait_until
 from objstore_site.management.commands import migrate
-from objstore_site.preparation import functions
+from objstore_site.preparation import functions, recorded_sql
 from tests.support.repository import REPOSITORY
 
 OLD = sorted((REPOSITORY / "tests" / "golden").glob("schema-*.sql"))
@@ -62,6 +62,9 @@ def repeat_only_catch_up(monkeypatch):
     def apply_or_record(executor, state, migration, **_):
         return apply(executor, state, migration, fake=not migration.name.endswith("catch_up"))
 
+    recorded = recorded_sql.parse(recorded_sql.FILE.read_text())
+    repeated = {name: sql if name.endswith("catch_up") else "" for name, sql in recorded.items()}
+    monkeypatch.setattr(recorded_sql, "parse", lambda _: repeated)
     monkeypatch.setattr(MigrationExecutor, "apply_migration", apply_or_record)
     monkeypatch.setattr(MigrationLoader, "check_consistent_history", lambda *_: None)
 
