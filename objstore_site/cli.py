@@ -10,6 +10,8 @@ from objstore_core.base.config import environment
 from objstore_core.base.settings.flags import settings_parser
 from objstore_core.base.version import VERSION
 from objstore_site.command_line import catalogue
+from objstore_site.local import temporary
+from objstore_site.server import shared_environment
 
 
 def main() -> int:
@@ -36,6 +38,9 @@ def main() -> int:
             return 0
         sys.argv[1:] = words = [*topic, "--help"]
     name = words[0]
+    temporary.provide()
+    if name != "server":
+        shared_environment.prepare_command(sys.argv[1:])
     if not catalogue.is_known(name) and not _may_have_other_apps(words):
         sys.stderr.write(f"{catalogue.overview()}\n{catalogue.unknown_command(name)}\n")
         return 1

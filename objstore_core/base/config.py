@@ -49,7 +49,8 @@ from objstore_core.base.settings.sections import (
     Websites,
     setting,
 )
-from objstore_core.base.settings.sources import CONFIG_VARIABLE, RawValue, merge_sources
+from objstore_core.base.settings.sources import CONFIG_VARIABLE, PREFIXED, RawValue, merge_sources
+from objstore_core.base.settings.values import path_text
 
 __all__ = [
     "NEVER",
@@ -88,12 +89,14 @@ __all__ = [
     "Tls",
     "Websites",
     "apply_flags",
+    "change_environment",
     "config",
     "default_environment",
     "environment",
     "install",
     "make_path_absolute",
     "override",
+    "preview",
     "setting",
     "settings",
     "variable",
@@ -127,13 +130,28 @@ def apply_flags(flags: Mapping[str, RawValue]) -> None:
     values = merge_sources(settings(), os.environ, flags, problems)
     loaded = parse_config(values, problems)
     install(loaded)
-    os.environ.pop(CONFIG_VARIABLE, None)
+    change_environment(dict.fromkeys((CONFIG_VARIABLE, *PREFIXED)))
     for one in settings():
         if one.env in values:
-            is_path = isinstance(attrgetter(one.key)(loaded), Path)
+            value = attrgetter(one.key)(loaded)
             os.environ[one.env] = (
-                str(attrgetter(one.key)(loaded)) if is_path else values[one.env].text
+                path_text(value) if isinstance(value, Path) else values[one.env].text
             )
+
+
+def preview(flags: Mapping[str, RawValue]) -> Config:
+    """The configuration that `apply_flags` would install."""
+    problems: list[str] = []
+    return parse_config(merge_sources(settings(), os.environ, flags, problems), problems)
+
+
+def change_environment(changes: Mapping[str, str | None]) -> None:
+    """Set variables for libraries and child processes; None removes one."""
+    for name, value in changes.items():
+        if value is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = value
 
 
 def make_path_absolute(name: str) -> None:

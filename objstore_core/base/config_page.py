@@ -9,7 +9,8 @@ import sys
 from objstore_core.base.config import SECTIONS, settings
 from objstore_core.base.settings.file import MAX_DEPTH, MAX_SIZE_BYTES
 from objstore_core.base.settings.flags import FLAGS
-from objstore_core.base.settings.sources import EMPTY_IS_A_VALUE
+from objstore_core.base.settings.sources import EMPTY_IS_A_VALUE, PREFIXED
+from objstore_core.base.settings.unprefixed import APPLICATION, MACHINE, PASS_PREFIX
 
 _EMPTY_EXCEPTIONS = ", ".join(f"`{name}`" for name in EMPTY_IS_A_VALUE)
 HEAD = f"""# Configuration
@@ -67,8 +68,31 @@ def page() -> str:
             parts.append(_heading(current))
         default = f"`{one.default}`" if one.default else "empty"
         flags = "".join(f", `{flag}`" for flag, key in FLAGS.items() if key == one.key)
-        parts.append(f"| `{one.env}` | `{one.key}`{flags} | {default} | {one.doc} |\n")
-    return "".join(parts)
+        names = "".join(f"`{name}`, " for name, plain in PREFIXED.items() if plain == one.env)
+        parts.append(f"| {names}`{one.env}` | `{one.key}`{flags} | {default} | {one.doc} |\n")
+    return "".join(parts) + _unprefixed()
+
+
+def _unprefixed() -> str:
+    return f"""
+## Variables without the prefix
+
+A store that [`objstore server`](minio-server.md) created ignores the following variables, because
+they may be meant for an application. So does every `objstore` command on its home. To give one to
+the store, put `{PASS_PREFIX}` before its name.
+
+| reader | variables |
+|---|---|
+{_rows(APPLICATION)}
+Every store takes the remaining ones, which describe the machine:
+
+| purpose | variables |
+|---|---|
+{_rows(MACHINE)}"""
+
+
+def _rows(groups: dict[str, str]) -> str:
+    return "".join(f"| {key} | `{'`, `'.join(names.split())}` |\n" for key, names in groups.items())
 
 
 def _heading(section: str) -> str:

@@ -1,5 +1,7 @@
 """`python -m objstore_site.local.fetch DIRECTORY PACKAGE...`: install packages of conda-forge.
 
+Without arguments, it installs the embedded servers.
+
 A process of its own, so that the memory the library takes goes when it ends. Its last line on
 stderr says why it could not, and it ends with 1.
 """
@@ -16,10 +18,14 @@ from pathlib import Path
 
 from rattler import VirtualPackage, install, solve
 
-from objstore_site.local.programs import CHANNEL, are_fetched, complete
+from objstore_core.base.config import default_environment
+from objstore_site.local import temporary
+from objstore_site.local.programs import CHANNEL, FETCHED, PACKAGES, are_fetched, complete
 
 
 async def _install(directory: Path, packages: Sequence[str]) -> None:
+    if not os.access(os.path.expanduser("~"), os.W_OK):
+        default_environment("XDG_CACHE_HOME", str(temporary.private("cache")))
     records = await solve([CHANNEL], packages, virtual_packages=VirtualPackage.detect())
     await install(records, target_prefix=directory, show_progress=False)
 
@@ -43,7 +49,7 @@ def main(place: str, *packages: str) -> str:
 
 
 if __name__ == "__main__":
-    failure = main(*sys.argv[1:])
+    failure = main(*(sys.argv[1:] or (str(FETCHED), *PACKAGES)))
     sys.stderr.write(failure)
     sys.stderr.flush()
     # At once: threads of the library that are still there crash an interpreter that cleans up.

@@ -9,18 +9,21 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import os
+import re
 import shutil
-import stat
-import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore_core.base.config import Nodes
-from objstore_site.local import database_path
+from objstore_site.local import ballast, database_path, temporary
 from objstore_site.local.complaint import Complaint
 
 # Starting needs room for a database, its log and a few drives' first files.
-ROOM_TO_START = 512 << 20
+ROOM_TO_START = 128 << 20
+# A store that exists must start on a full disk, where deleting objects may be the only remedy.
+ROOM_TO_RESTART = 2 << 20
+# PostgreSQL and libpq split socket directories at commas, and lock files consist of lines.
+_UNFIT_FOR_SOCKETS = re.compile(r"[,\x00-\x1f]")
 # A Unix socket's whole path must fit in 107 bytes; PostgreSQL's has the longest name.
 LONGEST_SOCKET_DIRECTORY = 107 - len("/.s.PGSQL.5432")
 
@@ -71,6 +74,7 @@ class Home:
     def prepare(self) -> None:
         """Make the tree; one sentence when it cannot be used."""
         try:
+            ballast.release_if_needed(self.path)
             self.path.mkdir(mode=0o711, parents=True, exist_ok=True)
             for directory, mode in ((self.run, 0o711), (self.logs, 0o700)):
                 directory.mkdir(mode=mode, exist_ok=True)
@@ -80,11 +84,13 @@ class Home:
             (self.run / "probe").unlink()
         except OSError as why:
             raise Complaint(f"The home {self.path} cannot be used: {why.strerror}.") from why
-        free = shutil.disk_usage(self.path).free
-        if free < self.room_to_start:
+        free, needed = shutil.disk_usage(self.path).free, self.room_to_start
+        if self.credentials.exists() or (self.path / "drives.json").exists():
+            needed = min(needed, ROOM_TO_RESTART)
+        if free < needed:
             raise Complaint(
                 f"The disk of {self.path} is full: {free >> 20} MiB are free,"
-                f" starting needs {self.room_to_start >> 20} MiB."
+                f" starting needs {needed >> 20} MiB."
             )
 
     def lacks_room(self, nodes: Nodes) -> str:
@@ -116,12 +122,9 @@ class Home:
 
     def sockets(self) -> Path:
         """A directory whose socket paths fit: `run`, or a short one for a home far down."""
-        if len(str(self.run / "postgresql")) <= LONGEST_SOCKET_DIRECTORY - 20:
+        longest = str(self.run / "postgresql")
+        is_short = len(longest) + 20 <= LONGEST_SOCKET_DIRECTORY
+        fits = is_short and len(os.fsencode(longest)) <= LONGEST_SOCKET_DIRECTORY
+        if fits and not _UNFIT_FOR_SOCKETS.search(longest):
             return self.run
-        name = hashlib.sha256(str(self.path).encode()).hexdigest()[:12]
-        short = Path(tempfile.gettempdir()) / f"objstore-{os.geteuid()}-{name}"
-        short.mkdir(mode=0o711, exist_ok=True)
-        found = short.lstat()
-        if found.st_uid != os.geteuid() or not stat.S_ISDIR(found.st_mode):
-            raise Complaint(f"{short} belongs to another user; set OBJSTORE_HOME to a short path.")
-        return short
+        return temporary.private(hashlib.sha256(os.fsencode(self.path)).hexdigest()[:12])

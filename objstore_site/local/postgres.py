@@ -16,6 +16,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic
@@ -27,7 +28,15 @@ from psycopg import sql
 
 from objstore_core.base.io.files import replace_durably
 from objstore_site.hosts.membership import Membership
-from objstore_site.local import privileges, programs, startup_progress
+from objstore_site.local import (
+    database_path,
+    ownership,
+    passwd_entry,
+    postgres_failure,
+    privileges,
+    programs,
+    startup_progress,
+)
 from objstore_site.local.home import LONGEST_SOCKET_DIRECTORY
 from objstore_site.local.waiting import NotInTime, wait_until
 
@@ -69,7 +78,9 @@ TUNING = {
 }
 
 # What a new postmaster says while the old one's processes are still ending.
-PREDECESSOR = ("lock file", "shared memory", "is another postmaster")
+PREDECESSOR = ('" already exists', "pre-existing shared memory block")
+# From this size, a disk has room for the WAL that `TUNING` allows.
+LARGE_DISK_MIB = 16 << 10
 
 
 def memory_settings(shared_buffers_bytes: int) -> dict[str, str]:
@@ -79,6 +90,18 @@ def memory_settings(shared_buffers_bytes: int) -> dict[str, str]:
         "shared_buffers": f"{size_mib}MB",
         "maintenance_work_mem": f"{min(size_mib // 2, 128)}MB",
     }
+
+
+def wal_settings(size_bytes: int, free_bytes: int) -> dict[str, str]:
+    """What a small or nearly full disk changes in `TUNING`."""
+    size_mib, free_mib = size_bytes >> 20, free_bytes >> 20
+    found = {}
+    if size_mib < LARGE_DISK_MIB:
+        found["max_slot_wal_keep_size"] = f"{max(64, size_mib // 16)}MB"
+    if size_mib < LARGE_DISK_MIB or free_mib < 4096:
+        most_mib = max(32, min(size_mib // 16, free_mib // 4))  # at least two segments
+        found |= {"max_wal_size": f"{most_mib}MB", "min_wal_size": f"{min(most_mib, 256)}MB"}
+    return found
 
 
 class EmbeddedPostgres:
@@ -104,6 +127,8 @@ class EmbeddedPostgres:
         self._pem = pem
         self._is_private = is_private
         self.settings = {**TUNING, **(settings or {})}
+        self._log_offset = 0
+        self._last_failure = ""
         # Told now and then how far a long recovery has got.
         self.on_progress: Callable[[str], None] = _to_stderr
         self.process: psutil.Process | subprocess.Popen[bytes] | None = None
@@ -177,12 +202,19 @@ class EmbeddedPostgres:
                 last, advanced_at = progress, monotonic()
             if monotonic() - advanced_at > timeout_s:
                 stalled = f"; no progress since: {last.text}" if last else ""
-                raise NotInTime(f"waited {timeout_s:.0f} s for PostgreSQL to start{stalled}")
+                cause = stalled or f": {self._last_failure}"
+                raise NotInTime(f"waited {timeout_s:.0f} s for PostgreSQL to start{cause}")
             if progress is not None and monotonic() - reported_at >= REPORT_EVERY_S:
                 reported_at = monotonic()
                 self.on_progress(progress.text)
 
     def _prepare(self, account: privileges.Account | None) -> None:
+        if (self.data / "PG_VERSION").exists() and self.postmaster() is None:
+            ownership.repair_database(self.data, account)
+        if account is None and self.sockets.exists() and self.sockets.stat().st_uid != os.geteuid():
+            for stale in self.sockets.glob(".s.PGSQL.*"):
+                stale.unlink()
+            self.sockets.rmdir()
         self.sockets.mkdir(parents=True, exist_ok=True)
         privileges.own(self.sockets, account)
         if not (self.data / "PG_VERSION").exists():
@@ -198,20 +230,23 @@ class EmbeddedPostgres:
         privileges.own(draft, account)
         command = [str(initdb), "-D", str(draft), "-U", USER, "--auth=trust"]
         command += ["--encoding=UTF8", "--locale=C", "--data-checksums", "--no-instructions"]
-        done = subprocess.run(
-            command,
-            check=False,
-            capture_output=True,
-            preexec_fn=privileges.becoming(
-                account, [initdb, draft / "x"], at_parents_death=signal.SIGKILL
-            ),
-            env=_environment(),
-            cwd="/",
-        )
+        with passwd_entry.provided() as variables:
+            done = subprocess.run(
+                [*command, "--no-sync"],
+                check=False,
+                capture_output=True,
+                preexec_fn=privileges.becoming(
+                    account, [initdb, draft / "x"], at_parents_death=signal.SIGKILL
+                ),
+                env=_environment() | variables,
+                cwd="/",
+            )
         if done.returncode != 0:
             shutil.rmtree(draft, ignore_errors=True)
             raise RuntimeError(f"initdb failed: {done.stderr.decode(errors='replace').strip()}")
+        _sync_tree(draft)
         draft.rename(self.data)
+        database_path.sync_directory(self.data.parent)
 
     def _launch(self, account: privileges.Account | None) -> subprocess.Popen[bytes]:
         options = {**self.settings, "unix_socket_directories": str(self.sockets)}
@@ -233,6 +268,7 @@ class EmbeddedPostgres:
         for name, value in options.items():
             command += ["-c", f"{name}={value}"]
         output = self.log.open("ab") if self.log else subprocess.DEVNULL
+        self._log_offset = self.log.stat().st_size if self.log else 0
         try:
             return subprocess.Popen(
                 command,
@@ -243,7 +279,7 @@ class EmbeddedPostgres:
                 preexec_fn=privileges.becoming(
                     account, [postgres, self.data / "x"], at_parents_death=signal.SIGINT
                 ),
-                env=_environment(),
+                env=_environment() | postgres_failure.stale_lock_variables(self.data),
                 cwd="/",
             )
         finally:
@@ -255,27 +291,33 @@ class EmbeddedPostgres:
         return int((self.data / "PG_VERSION").read_text().split(".")[0])
 
     def _answers(self) -> bool:
+        ours = self.process if isinstance(self.process, subprocess.Popen) else None
+        should_answer = ours and postgres_failure.claims_to_be_ready(self.data, ours.pid)
         try:
             with psycopg.connect(self.url("postgres"), connect_timeout=5):
                 return True
-        except psycopg.OperationalError:
+        except psycopg.OperationalError as error:
+            message = " ".join(str(error).split())
+            if should_answer and not postgres_failure.is_temporary(message):
+                raise RuntimeError(f"PostgreSQL refuses connections: {message}") from None
+            if "FATAL" in message or not self._last_failure:
+                self._last_failure = message
             return False
 
     def _refuse_a_failed_start(self) -> None:
         """A start of ours that ended is an error, unless a predecessor was in its way."""
         if not isinstance(self.process, subprocess.Popen):
             return
-        words = self._last_words()
+        self._last_failure = words = postgres_failure.logged_cause(self.log, self._log_offset)
         if not any(sign in words for sign in PREDECESSOR):
             code = self.process.returncode
             raise RuntimeError(f"PostgreSQL ended with exit code {code}: {words}")
 
-    def _last_words(self) -> str:
-        if self.log is None or not self.log.is_file():
-            return "no log was kept"
-        lines = self.log.read_text(errors="replace").strip().splitlines()
-        fatal = [line for line in lines if "FATAL" in line]
-        return (fatal or lines or ["the log is empty"])[-1]
+
+def _sync_tree(top: Path) -> None:
+    """Flush a thousand small files together; initdb would wait for each in turn."""
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(database_path.sync_directory, [top, *top.rglob("*")]))
 
 
 def is_alive(server: psutil.Process | subprocess.Popen[bytes] | None) -> bool:

@@ -12,7 +12,7 @@ from pathlib import Path
 import psycopg
 from psycopg import sql
 
-from objstore_site.local import database_path, privileges, programs
+from objstore_site.local import database_path, passwd_entry, privileges, programs
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.postgres import USER, EmbeddedPostgres
 
@@ -107,18 +107,19 @@ def _run_pg_upgrade(old: EmbeddedPostgres, new: EmbeddedPostgres, major: int) ->
         "socketdir": new.sockets,
         "username": USER,
     }
-    done = subprocess.run(
-        [program, "--link", *(f"--{name}={value}" for name, value in options.items())],
-        check=False,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        cwd=new.data.parent,
-        env={"LC_ALL": "C", "PATH": os.defpath, "TZ": "UTC"},
-        preexec_fn=privileges.becoming(
-            privileges.server_account(), [program, new.data], at_parents_death=signal.SIGKILL
-        ),
-    )
+    with passwd_entry.provided() as variables:
+        done = subprocess.run(
+            [program, "--link", *(f"--{name}={value}" for name, value in options.items())],
+            check=False,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            cwd=new.data.parent,
+            env={"LC_ALL": "C", "PATH": os.defpath, "TZ": "UTC", **variables},
+            preexec_fn=privileges.becoming(
+                privileges.server_account(), [program, new.data], at_parents_death=signal.SIGKILL
+            ),
+        )
     if done.returncode:
         old.stop()
         new.stop()

@@ -1,10 +1,10 @@
 """The programs of the embedded servers, and where they come from.
 
 Here: conda-forge's builds of PostgreSQL and Redis, kept in the virtual environment, and the
-machine's own where those cannot be had. Not here: installing them (fetch.py), starting them.
+machine's own. Not here: installing them (fetch.py), starting them.
 
-Why not the machine's own first: what a store runs on should be what its tests ran on, and a data
-directory opens only with the major version of PostgreSQL that made it.
+Builds that were fetched come first, because the tests run on them. Next come the machine's own, if
+they are recent enough, so that a host without a network does not wait for a download to fail.
 """
 
 from __future__ import annotations
@@ -20,16 +20,31 @@ from functools import cache
 from pathlib import Path
 
 from objstore_core.base.isolation import python_command
+from objstore_site.local import temporary
 from objstore_site.local.plan import REPOSITORY
+
+
+def install_directory(name: str) -> Path:
+    """In the virtual environment, else in the user's home, else among the temporary files."""
+    beside, home = Path(sys.prefix) / name, os.path.expanduser("~")
+    if beside.exists() or (sys.prefix != sys.base_prefix and os.access(sys.prefix, os.W_OK)):
+        return beside
+    shared = Path(home, ".local/share/objstore")
+    if os.path.exists(shared) or os.access(home, os.W_OK):
+        return shared / name
+    try:
+        return temporary.private("programs") / name
+    except OSError:  # nothing is writable, which matters only once something must be fetched
+        return beside
+
 
 CHANNEL = "conda-forge"
 POSTGRESQL = 16
 PACKAGES = (f"postgresql {POSTGRESQL}.*", "redis-server 8.*")
 # Who changes the packages changes this name, too: other stores of this clone may run from it.
-FETCHED = Path(sys.prefix) / "servers"
-if not FETCHED.exists() and (sys.prefix == sys.base_prefix or not os.access(sys.prefix, os.W_OK)):
-    # Installed outside a virtual environment, or by another user.
-    FETCHED = Path(os.path.expanduser("~/.local/share/objstore/servers"))
+FETCHED = install_directory("servers")
+# With older ones on the machine, the download is tried first.
+RECENT_POSTGRESQL, RECENT_REDIS = 15, 7
 # Only hosts of a highly available cluster need it.
 # Each minor release has a directory of its own, because a member upgrades by one at a time.
 ETCD = (3, 4)
@@ -56,6 +71,8 @@ def postgresql(major: int | None) -> Path:
     if complete(updated := _postgresql_link(major or POSTGRESQL)).is_file():
         return updated.resolve() / "bin"
     if major in {None, POSTGRESQL}:
+        if not are_fetched(FETCHED) and (own := _instead_of_download(major)):
+            return own
         why = fetch(FETCHED, PACKAGES)
         if not why:
             return FETCHED / "bin"
@@ -75,6 +92,27 @@ def postgresql(major: int | None) -> Path:
         f"There is no PostgreSQL for this store ({why}): install one (Debian: apt install {name}),"
         " or set DATABASE_URL."
     )
+
+
+def needs_download() -> bool:
+    """Whether a new store would have to fetch its servers."""
+    return not are_fetched(FETCHED) and not (_recent_redis() and _instead_of_download(None))
+
+
+def _instead_of_download(major: int | None) -> Path | None:
+    """The machine's PostgreSQL, of another version than ours only if that saves the download."""
+    found = _machines_postgresql()
+    newest = max(found, default=0)
+    if POSTGRESQL in found:
+        return found[POSTGRESQL]
+    if major is None and newest >= RECENT_POSTGRESQL and _recent_redis():
+        return found[newest]
+    return None
+
+
+def _recent_redis() -> Path | None:
+    found = shutil.which("redis-server")
+    return Path(found) if found and version_of(Path(found)) >= (RECENT_REDIS,) else None
 
 
 def update_postgresql(major: int) -> tuple[str, str]:
@@ -118,6 +156,8 @@ def _postgresql_link(major: int) -> Path:
 @cache
 def redis_server() -> Path:
     """The program redis-server. Raises RuntimeError, which says what to install."""
+    if not are_fetched(FETCHED) and (own := _recent_redis()):
+        return own
     why = fetch(FETCHED, PACKAGES)
     if not why:
         return FETCHED / "bin/redis-server"

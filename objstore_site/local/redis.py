@@ -11,6 +11,7 @@ from urllib.parse import quote
 import psutil
 import redis
 
+from objstore_core.base.config import environment
 from objstore_core.base.io.files import replace_durably
 from objstore_site.hosts.membership import REDIS_PORT, Membership
 from objstore_site.local import privileges, programs
@@ -53,7 +54,8 @@ class EmbeddedRedis:
         def answers() -> bool:
             if not is_alive(self.process):
                 if isinstance(self.process, subprocess.Popen):
-                    raise RuntimeError(f"Redis ended with exit code {self.process.returncode}")
+                    code = self.process.returncode
+                    raise RuntimeError(f"Redis ended with exit code {code}: {self._last_line()}")
                 self.process = self.survivor() or self._launch()
             return self._answers()
 
@@ -67,6 +69,11 @@ class EmbeddedRedis:
         except (FileNotFoundError, ValueError, psutil.Error):
             return None
         return found if ours and found.status() != psutil.STATUS_ZOMBIE else None
+
+    def ask_to_stop(self) -> None:
+        """Begin to stop a server that we started, so that `stop` need not wait for it."""
+        if isinstance(self.process, subprocess.Popen):
+            self.process.terminate()
 
     def stop(self, *, timeout_s: float = 20) -> None:
         """Stop it; nothing in it is worth a wait."""
@@ -118,7 +125,13 @@ class EmbeddedRedis:
             start_new_session=True,
             preexec_fn=privileges.dying_with(os.getpid(), signal.SIGTERM),
             cwd=self.directory,
+            # Redis exits if the environment names a locale that is not installed.
+            env=environment({"LC_ALL": "C"}),
         )
+
+    def _last_line(self) -> str:
+        text = self.log.read_text(errors="replace") if self.log and self.log.is_file() else ""
+        return text.strip().rpartition("\n")[2] or "it logged nothing"
 
     def _answers(self) -> bool:
         try:

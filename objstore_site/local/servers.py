@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import importlib
+import os
+import shutil
 from dataclasses import dataclass
+from pathlib import Path
 
 from objstore_core.base.config import Config
 from objstore_site.hosts import membership
-from objstore_site.local import database_path, programs
+from objstore_site.local import ballast, database_path, programs
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import (
     EmbeddedPostgres,
     create_database,
     is_alive,
     memory_settings,
+    wal_settings,
 )
 from objstore_site.local.redis import EmbeddedRedis
 from objstore_site.processes.safety import connections_needed
@@ -35,6 +39,12 @@ def max_connections(config: Config) -> int:
     return allowed * SHARED_BY_HOSTS if membership.read(config.home) else allowed
 
 
+def _wal_settings(data: Path) -> dict[str, str]:
+    places = (data / "pg_wal", data, *data.parents)
+    disk = shutil.disk_usage(next(one for one in places if os.path.exists(one)))
+    return wal_settings(disk.total, disk.free)
+
+
 @dataclass
 class LocalServers:
     """PostgreSQL and Redis of one home; None where an address was given."""
@@ -42,6 +52,7 @@ class LocalServers:
     postgres: EmbeddedPostgres | None
     redis: EmbeddedRedis | None
     given: Servers
+    home: Path | None = None
 
     @classmethod
     def of(cls, config: Config, home: Home) -> LocalServers:
@@ -63,6 +74,7 @@ class LocalServers:
             settings={
                 "max_connections": str(max_connections(config)),
                 **memory_settings(config.database.shared_buffers),
+                **_wal_settings(home.database),
             },
             shared=host,
             pem=pem,
@@ -72,11 +84,12 @@ class LocalServers:
             postgres=None if config.database.url else postgres,
             redis=None if config.redis.url else redis,
             given=Servers(database_url=config.database.url, redis_url=config.redis.url),
+            home=home.path,
         )
 
     def lack_programs(self) -> bool:
         """Will the start fetch the programs first, which may take a minute?"""
-        return (self.postgres or self.redis) is not None and not programs.are_fetched()
+        return (self.postgres or self.redis) is not None and programs.needs_download()
 
     def start(self) -> None:
         """Start or adopt ours, and make sure our database exists."""
@@ -92,15 +105,19 @@ class LocalServers:
         for name, server in (("PostgreSQL", self.postgres), ("Redis", self.redis)):
             if server is not None and not is_alive(server.process):
                 died.append(name)
+                if self.home is not None:
+                    ballast.release_if_needed(self.home)
                 server.start()
         return died
 
     def stop(self) -> None:
         """Stop ours."""
         if self.redis is not None:
-            self.redis.stop()
+            self.redis.ask_to_stop()
         if self.postgres is not None:
             self.postgres.stop()
+        if self.redis is not None:
+            self.redis.stop()
 
     def addresses(self) -> Servers:
         """Where both are."""

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import errno
 import json
+import socket
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
 from objstore_site.running import reachable
 
@@ -64,6 +67,22 @@ def as_started(config: Config) -> Config:
         s3 = replace(s3, region=gateway.region)
     cert_file = Path(gateway.cert_file) if gateway.cert_file else None
     return replace(config, s3=s3, tls=replace(config.tls, cert_file=cert_file))
+
+
+def ipv6_sockets(config: Config, port: int) -> list[socket.socket]:
+    """The second listening socket of a `dual_stack` port; none for others, or without IPv6.
+
+    On one socket for both families, policies would see IPv4 clients under IPv6 addresses.
+    """
+    services = (config.s3, config.console)
+    if not any(one.dual_stack and (one.host, one.port) == ("0.0.0.0", port) for one in services):
+        return []
+    try:
+        return [socket.create_server(("::", port), family=socket.AF_INET6)]
+    except OSError as error:
+        if error.errno in (errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT, errno.EADDRNOTAVAIL):
+            return []
+        raise ConfigurationError(f"Cannot listen on [::]:{port}: {error.strerror}.") from error
 
 
 def _file(config: Config, role: str) -> Path:

@@ -7,33 +7,59 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from objstore_core.base.config import apply_flags, config, environment, make_path_absolute
+from objstore_core.base.config import apply_flags, config, environment, make_path_absolute, preview
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.settings.flags import read_flags, settings_parser
-from objstore_core.base.settings.sources import RawValue
+from objstore_core.base.settings.flags import read_flags
+from objstore_core.base.settings.sources import CONFIG_VARIABLE, RawValue
+from objstore_core.base.settings.values import path_text
+from objstore_site.hosts import membership
 from objstore_site.local import __main__ as local
 from objstore_site.local.complaint import Complaint
+from objstore_site.local.home import Home
 from objstore_site.local.terminal import Terminal
-from objstore_site.server import directories, variables
+from objstore_site.server import (
+    config_file,
+    contents,
+    directories,
+    flags,
+    free_ports,
+    record,
+    shared_environment,
+    variables,
+    volume,
+)
+from objstore_site.server.flags import build_parser
+
+__all__ = ["build_parser", "configure", "main"]
 
 _ADDRESS = re.compile(r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]*)):([0-9]{1,5})", re.ASCII)
 _EVERY_INTERFACE = "0.0.0.0"
 # Compose files mount certificates below it, and our image runs as another user.
 _MINIO_IMAGE_HOME = Path("/root")
+_MINIO_DEFAULTS = {
+    "OBJSTORE_S3_DEFAULT_CORS_ORIGINS": "*",
+    "OBJSTORE_S3_EMPTY_PUT_WITHOUT_LENGTH": "true",
+}
+_MAX_NAMED = 10
+
+# Called with the home and the drives before anything is written.
+EnterVolume = Callable[[Path, Sequence[Path]], None]
 
 
-def main() -> int:
+def main(enter_volume: EnterVolume | None = None) -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
     try:
-        drives = configure(sys.argv[1:], environment(), terminal)
+        drives = configure(sys.argv[1:], environment(), terminal, enter_volume)
     except Complaint as why:
         terminal.complain(str(why))
     except ConfigurationError as why:
         terminal.complain(f"The configuration cannot be used: {why.message}")
+    except OSError as why:
+        terminal.complain(f"{why.filename or 'The data directory'} cannot be used: {why.strerror}.")
     else:
         sys.argv[1:] = map(str, drives)
         # `prepare_store` reads it too, in another directory.
@@ -42,64 +68,162 @@ def main() -> int:
     return 1
 
 
-def configure(argv: list[str], inherited: Mapping[str, str], terminal: Terminal) -> list[Path]:
-    """Install the settings, and return the drives. Writes nothing."""
+def configure(
+    argv: list[str],
+    inherited: Mapping[str, str],
+    terminal: Terminal,
+    enter_volume: EnterVolume | None = None,
+) -> list[Path]:
+    """Install the settings, prepare the home, and return the drives."""
     minio = variables.gather(inherited)
-    try:
-        argv = [*shlex.split(minio.get("MINIO_OPTS", "")), *argv]
-    except ValueError as error:
-        raise Complaint(f"MINIO_OPTS cannot be read: {error}.") from None
-    arguments = build_parser().parse_intermixed_args(argv)
-    flags, _ = read_flags(argv)
+    arguments, ours = _parse(argv, minio)
     named = directories.expand(arguments.directories or minio.get("MINIO_VOLUMES", "").split())
-    apply_flags(flags)
     # Not OBJSTORE_HOME: the image sets that to a directory outside the volume.
-    home, drives = directories.layout(named, config().home if "OBJSTORE_HOME" in flags else None)
-
-    given = variables.settings(minio) | _certificate(arguments.certs_dir)
-    given |= _address("S3", arguments.address or minio.get("MINIO_ADDRESS"))
-    given |= _address("CONSOLE", arguments.console_address or minio.get("MINIO_CONSOLE_ADDRESS"))
-    given["OBJSTORE_HOME"] = RawValue(str(home), "the directory")
-    if variables.is_off(minio.get("MINIO_BROWSER")):
-        given["OBJSTORE_CONSOLE_HOST"] = RawValue("127.0.0.1", "MINIO_BROWSER")
-    chosen = {*given, *config().explicit}
-    defaults = dict.fromkeys(("OBJSTORE_S3_HOST", "OBJSTORE_CONSOLE_HOST"), _EVERY_INTERFACE)
-    if "OBJSTORE_S3_REGION" not in chosen:
-        defaults["OBJSTORE_S3_ANY_REGION"] = "true"
-    given |= {name: RawValue(text, name) for name, text in defaults.items() if name not in chosen}
-    apply_flags(given | {name: value for name, value in flags.items() if name != "OBJSTORE_CONFIG"})
-
-    if ignored := variables.ignored(minio):
-        terminal.complain(f"These variables have no effect: {', '.join(ignored)}.")
-    if "OBJSTORE_ROOT_ACCESS_KEY" not in chosen:
-        terminal.complain(
-            f"MINIO_ROOT_USER is not set; the root key is in {home}/credentials.json."
-        )
-    if drives:
-        terminal.say(f"The database and the keys are in {home}. Copy its keys to another disk.")
+    given_home = ours.get("OBJSTORE_HOME")
+    home, drives = directories.layout(
+        named, given_home and preview({"OBJSTORE_HOME": given_home}).home
+    )
+    ours["OBJSTORE_HOME"] = RawValue(path_text(home), "the directory")
+    if is_filtered := shared_environment.should_filter(preview(ours)):
+        shared_environment.remove_foreign()
+    shared_environment.pass_on_prefixed()
+    apply_flags(ours)
+    ours.pop(CONFIG_VARIABLE, None)
+    apply_flags(_translate(arguments, minio) | ours)
+    buckets, skipped = contents.survey(named, home)
+    apply_flags(_default_buckets(minio, [*buckets, *record.pending_buckets(home)]))
+    if membership.read(home) is None:  # other hosts know the ports of a cluster's host
+        apply_flags(free_ports.choose(config()))
+    _report_ignored(terminal, arguments, minio, skipped)
+    _report_defaults(terminal, arguments, drives)
+    if enter_volume is not None:
+        enter_volume(home, drives)
+    volume.prepare(Home(home), buckets, is_filtered=is_filtered)
     return drives
 
 
-def _address(service: str, text: str | None) -> dict[str, RawValue]:
-    if not text:
-        return {}
-    if not (match := _ADDRESS.fullmatch(text.strip())):
-        raise Complaint(f"The address {text!r} is neither HOST:PORT nor :PORT.")
-    return {
-        f"OBJSTORE_{service}_HOST": RawValue(match[1] or match[2] or _EVERY_INTERFACE, text),
-        f"OBJSTORE_{service}_PORT": RawValue(match[3], text),
+def _parse(
+    argv: list[str], minio: dict[str, str]
+) -> tuple[argparse.Namespace, dict[str, RawValue]]:
+    """MinIO's arguments, and our own flags for settings."""
+    try:
+        argv = list(flags.normalize([*shlex.split(minio.get("MINIO_OPTS", "")), *argv]))
+    except ValueError as error:
+        raise Complaint(f"MINIO_OPTS cannot be read: {error}.") from None
+    arguments = build_parser().parse_intermixed_args(argv)
+    ours, _ = read_flags(argv)
+    if arguments.config and (document := config_file.read(arguments.config)):
+        del ours[CONFIG_VARIABLE]
+        config_file.apply(document, arguments, minio)
+    elif file := minio.get("MINIO_CONFIG"):
+        if not (document := config_file.read(file)):
+            raise Complaint(f"MINIO_CONFIG: {file} is not a readable configuration file of MinIO.")
+        config_file.apply(document, arguments, minio)
+    if arguments.config_dir and not arguments.certs_dir:
+        arguments.certs_dir = arguments.config_dir / "certs"
+    return arguments, ours
+
+
+def _translate(arguments: argparse.Namespace, minio: Mapping[str, str]) -> dict[str, RawValue]:
+    """The settings for MinIO's arguments, variables and defaults."""
+    given = variables.settings(minio) | _certificate(arguments.certs_dir)
+    given |= _address("S3", arguments.address or minio.get("MINIO_ADDRESS"))
+    given |= _address("CONSOLE", arguments.console_address or minio.get("MINIO_CONSOLE_ADDRESS"))
+    if variables.is_off(minio.get("MINIO_BROWSER")):
+        given["OBJSTORE_CONSOLE_HOST"] = RawValue("127.0.0.1", "MINIO_BROWSER")
+    if arguments.interface and any(one.text == _EVERY_INTERFACE for one in given.values()):
+        raise Complaint(
+            "--interface is not supported, so the store would listen on every interface. Give that"
+            " interface's IP address in --address and --console-address."
+        )
+    chosen, defaults = {*given, *config().explicit}, dict(_MINIO_DEFAULTS)
+    if "OBJSTORE_S3_REGION" not in chosen:
+        defaults["OBJSTORE_S3_ANY_REGION"] = "true"
+    return given | {
+        name: RawValue(text, name) for name, text in defaults.items() if name not in chosen
     }
+
+
+def _default_buckets(minio: Mapping[str, str], found: Sequence[str]) -> dict[str, RawValue]:
+    """The first mention of a bucket decides its policy."""
+    lists = (config().cluster.default_buckets, minio.get("MINIO_DEFAULT_BUCKETS", ""), *found)
+    entries: dict[str, str] = {}
+    for entry in re.findall(r"[^,;\s]+", re.sub(r"\s*:\s*", ":", ",".join(lists))):
+        entries.setdefault(entry.partition(":")[0], entry)
+    return {
+        "OBJSTORE_DEFAULT_BUCKETS": RawValue(",".join(entries.values()), "MINIO_DEFAULT_BUCKETS")
+    }
+
+
+def _report_ignored(
+    terminal: Terminal,
+    arguments: argparse.Namespace,
+    minio: Mapping[str, str],
+    skipped: Sequence[Path],
+) -> None:
+    for kind, names in (
+        ("flags", flags.ignored(arguments)),
+        ("variables", variables.ignored(minio)),
+    ):
+        if names:
+            terminal.complain(f"These {kind} have no effect: {', '.join(names)}.")
+    if skipped:
+        more = ", ..." if len(skipped) > _MAX_NAMED else "."
+        terminal.complain(
+            "These directories are ignored, because they hold files or have no valid bucket name:"
+            f" {', '.join(map(str, skipped[:_MAX_NAMED]))}{more}"
+        )
+
+
+def _report_defaults(
+    terminal: Terminal, arguments: argparse.Namespace, drives: Sequence[Path]
+) -> None:
+    home = config().home
+    if arguments.certs_dir and not config().tls.cert_file:
+        terminal.complain(f"{arguments.certs_dir} has no certificate, so TLS is off.")
+    if not config().cluster.access_key:
+        terminal.complain(
+            f"MINIO_ROOT_USER is not set; the root key is in {home}/credentials.json."
+        )
+    if origins := config().s3.default_cors_origins:
+        allowed = "any origin" if "*" in origins else ", ".join(origins)
+        terminal.say(f"Buckets without CORS rules allow {allowed} (MINIO_API_CORS_ALLOW_ORIGIN).")
+    if drives:
+        terminal.say(f"The database and the keys are in {home}. Copy its keys to another disk.")
+
+
+def _address(service: str, text: str | None) -> dict[str, RawValue]:
+    prefix, values = f"OBJSTORE_{service}_", {}
+    if text:
+        if not (match := _ADDRESS.fullmatch(text.strip())):
+            raise Complaint(f"The address {text!r} is neither HOST:PORT nor :PORT.")
+        values = {"HOST": match[1] or match[2], "PORT": match[3]}
+    elif f"{prefix}HOST" in config().explicit:
+        return {}
+    if values.get("HOST", "") in ("", "::"):
+        values["HOST"] = _EVERY_INTERFACE
+        if f"{prefix}DUAL_STACK" not in config().explicit:
+            values["DUAL_STACK"] = "true"
+    return {prefix + name: RawValue(value, text or prefix + name) for name, value in values.items()}
 
 
 def _certificate(named: Path | None) -> dict[str, RawValue]:
     directory = named or _default_certificates()
-    if directory is None:
+    if directory is None or _has_no_files(directory):
         return {}
     files = {"CERT": directory / "public.crt", "KEY": directory / "private.key"}
     for file in files.values():
         if not os.access(file, os.R_OK):
             raise Complaint(f"TLS needs {file}, which is missing or cannot be read.")
     return {f"OBJSTORE_TLS_{kind}_FILE": RawValue(str(f), str(f)) for kind, f in files.items()}
+
+
+def _has_no_files(directory: Path) -> bool:
+    """Helm charts name a directory for certificates even when TLS is off."""
+    try:
+        return set(os.listdir(directory)) <= {"CAs", "lost+found"}
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
 
 
 def _default_certificates() -> Path | None:
@@ -115,25 +239,3 @@ def _default_certificates() -> Path | None:
                     " Change its owner, or remove it to serve without TLS."
                 )
     return None
-
-
-def build_parser() -> argparse.ArgumentParser:
-    """The command's parser, also for the command reference and shell completion."""
-    parser = argparse.ArgumentParser(
-        prog="objstore server",
-        usage="objstore server [OPTION ...] DIR{1...N}",
-        description="Start a whole store in the place of `minio server`. Ctrl-C stops it.",
-        parents=[settings_parser()],
-        allow_abbrev=False,
-    )
-    parser.add_argument(
-        "directories",
-        nargs="*",
-        metavar="DIR",
-        help="The data directories; default: MINIO_VOLUMES.",
-    )
-    parser.add_argument("--address", help="[HOST]:PORT of S3; default: :9000.")
-    parser.add_argument("--console-address", help="[HOST]:PORT of the console; default: :9001.")
-    parser.add_argument("--certs-dir", "-S", type=Path, help="Holds public.crt and private.key.")
-    parser.add_argument("--quiet", action="store_true", help="Accepted, without any effect.")
-    return parser

@@ -8,11 +8,14 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from objstore_site.local.complaint import Complaint
+from objstore_site.server import contents
 
 MAX_DIRECTORIES = 256
 _RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
-# With several directories, these are made in them.
-_HOME, _DRIVE = "objstore-home", "objstore-drive"
+# A mistyped range, or what a shell should have expanded: the data would miss its volumes.
+_UNEXPANDED = re.compile(r"\$\{|\{[^{}]*(\.\.|…|,)[^{}]*\}|\{[0-9]+\.\.")
+_HOME, _DRIVE = contents.HOME, contents.DRIVE
+_DRIVE_IDENTITY = "objstore.json"
 
 
 def expand(arguments: Sequence[str]) -> list[Path]:
@@ -21,6 +24,8 @@ def expand(arguments: Sequence[str]) -> list[Path]:
     paths: list[Path] = []
     while waiting:
         text = waiting.pop(0)
+        if re.search("[\ud800-\udfff]", text):
+            raise Complaint(f"The path {text!r} is not valid UTF-8.")
         if "://" in text:
             raise Complaint(
                 f"{text} is a drive on a host, but `objstore server` runs on one host. Build a"
@@ -35,7 +40,7 @@ def expand(arguments: Sequence[str]) -> list[Path]:
                 f"{text[: match.start()]}{number:0{width}}{text[match.end() :]}"
                 for number in range(first, last + 1)
             ]
-        elif not text.strip() or "{" in text or "}" in text:
+        elif not text.strip() or (_UNEXPANDED.search(text) and not os.path.isdir(text)):
             raise Complaint(f"{text!r} is not a directory, or a range such as /data{{1...4}}.")
         else:
             paths.append(Path(os.path.abspath(os.path.expanduser(text))))
@@ -49,16 +54,16 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
     for directory in (*directories, *([home] if home else ())):
         for place in (directory, *directory.parents):
             if os.path.lexists(place / ".minio.sys"):
-                raise Complaint(
-                    f"{place} holds MinIO's data, which objstore cannot read. Nothing was changed."
-                    " Start with an empty directory, and copy from the running MinIO with"
-                    " `objstore import` (docs/how-to/import.md)."
-                )
+                raise _minio_refusal(place)
     first = directories[0]
     is_one_of_several = os.path.exists(first / _DRIVE)
     if len(directories) == 1 and home in (None, first) and not is_one_of_several:
-        if not (first / "run").is_dir():
-            _require_unused(first)
+        # Earlier releases dropped whitespace at the end of the path.
+        for existing in (first, Path(str(first).rstrip())):
+            if contents.is_home(existing):
+                return existing, []
+        _require_unused(first)
+        contents.refuse_name_clashes(first)
         return first, []
     for directory in directories:
         if not os.path.exists(directory / _DRIVE):
@@ -76,10 +81,23 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
 
 def _require_unused(directory: Path) -> None:
     try:
-        names = set(os.listdir(directory)) - {"lost+found", _HOME}
+        names = os.listdir(directory)
     except FileNotFoundError:
         return
     except OSError as error:
         raise Complaint(f"{directory} cannot be used: {error.strerror}.") from None
-    if names:
-        raise Complaint(f"{directory} is not empty. A new store needs empty directories.")
+    if place := contents.find_minio_data(directory):
+        raise _minio_refusal(place)
+    if _DRIVE_IDENTITY in names or contents.is_home(directory):
+        raise Complaint(
+            f"{directory} is not empty: it belongs to a store that was started with other"
+            " directories. Start that store as before, or name unused directories."
+        )
+
+
+def _minio_refusal(place: Path) -> Complaint:
+    return Complaint(
+        f"{place} holds MinIO's data, which objstore cannot read. Nothing was changed."
+        " Start with an empty directory, and copy from the running MinIO with"
+        " `objstore import` (docs/how-to/import.md)."
+    )

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from objstore_core.base.settings.sources import RawValue
+from objstore_core.base.settings.sources import RawValue, is_service_link
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import webhooks
 
@@ -18,6 +18,7 @@ _SETTINGS = {
     "MINIO_DOMAIN": "OBJSTORE_S3_DOMAINS",
     "MINIO_SERVER_URL": "OBJSTORE_S3_URL",
     "MINIO_BROWSER_REDIRECT_URL": "OBJSTORE_CONSOLE_URL",
+    "MINIO_API_CORS_ALLOW_ORIGIN": "OBJSTORE_S3_DEFAULT_CORS_ORIGINS",
 }
 # The older names count only without the newer ones.
 _USER = ("MINIO_ROOT_USER", "MINIO_ACCESS_KEY")
@@ -26,7 +27,7 @@ _READ = {
     *_SETTINGS,
     *(f"{name}{suffix}" for name in (*_USER, *_PASSWORD) for suffix in ("", "_FILE")),
     *("MINIO_CONFIG_ENV_FILE", "MINIO_VOLUMES", "MINIO_OPTS", "MINIO_BROWSER"),
-    *("MINIO_ADDRESS", "MINIO_CONSOLE_ADDRESS"),
+    *("MINIO_ADDRESS", "MINIO_CONSOLE_ADDRESS", "MINIO_CONFIG", "MINIO_DEFAULT_BUCKETS"),
 }
 # Starting without these would protect less than the operator believes.
 _PROTECTIVE = {
@@ -49,7 +50,11 @@ def gather(environment: Mapping[str, str]) -> dict[str, str]:
                 raise Complaint(f"Line {number} of {file} is not NAME=VALUE.")
             quoted = re.fullmatch(r"""(["'])(.*)\1(\s+#.*)?""", match[2])
             found[match[1]] = quoted[2] if quoted else match[2]
-    return {name: value for name, value in found.items() if name.startswith("MINIO_") and value}
+    return {
+        name: value
+        for name, value in found.items()
+        if name.startswith("MINIO_") and value and not is_service_link(name, value)
+    }
 
 
 def is_off(value: str | None) -> bool:

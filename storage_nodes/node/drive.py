@@ -27,6 +27,7 @@ from objstore_core.base.errors import (
     ShardMissing,
     StoreError,
 )
+from objstore_core.base.settings.sections import drive_reserve
 from storage_nodes.formats.shard_name import BackupName, FileName, JournalName, ShardName
 from storage_nodes.node import listing
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
@@ -60,7 +61,7 @@ class DriveLimits:
     """How much of a file system is not for shards."""
 
     reserve_fraction: float
-    reserve_bytes: int
+    reserve_bytes: int | None
     trash_s: float
     trash_fraction: float
 
@@ -73,7 +74,7 @@ class DriveLimits:
         have to tell of it, may take half of what is kept from everything else. What is deleted of
         small objects frees no room before the others have moved: they may take a quarter.
         """
-        kept = max(int(size_bytes * self.reserve_fraction), self.reserve_bytes)
+        kept = drive_reserve(size_bytes, self.reserve_fraction, self.reserve_bytes)
         if isinstance(name, JournalName) and name.kind == "jrn":
             return kept // 2
         return kept * 3 // 4 if purpose == "moved" else kept

@@ -112,6 +112,13 @@ SECTIONS: dict[str, type[Any]] = {
     for name, hint in get_type_hints(Config).items()
     if isinstance(hint, type) and is_dataclass(hint)
 }
+# In these, as in an absolute path, `$home` stands for nothing else.
+_CREDENTIALS = (
+    "OBJSTORE_ROOT_ACCESS_KEY",
+    "OBJSTORE_ROOT_SECRET_KEY",
+    "OBJSTORE_ADMIN_USER",
+    "OBJSTORE_ADMIN_PASSWORD",
+)
 _HINTS = {name: get_type_hints(section) for name, section in SECTIONS.items()}
 
 
@@ -166,7 +173,8 @@ def _read_section(
         parse = one.metadata["kind"] or text.BY_TYPE[_HINTS[name][one.name]]
         try:
             plain = text.without_time_units(raw) if one.name.endswith("_s") else raw
-            values[one.name] = parse(plain.replace("$home", str(home)))
+            is_literal = key in _CREDENTIALS or plain.startswith("/")
+            values[one.name] = parse(plain if is_literal else plain.replace("$home", str(home)))
         except ValueError as why:
             problems.append(f"{source.origin}={raw[:80]!r}: {why}")
             values[one.name] = None

@@ -34,6 +34,13 @@ def setting(
     return field(metadata={"default": default, "doc": doc, "kind": kind, "env": env})
 
 
+def drive_reserve(size_bytes: int, fraction: float, reserve_bytes: int | None) -> int:
+    """The bytes that stay free on a file system of this size."""
+    if reserve_bytes is None:
+        reserve_bytes = min(2 << 30, size_bytes // 5)
+    return max(int(size_bytes * fraction), reserve_bytes)
+
+
 # fmt: off
 @dataclass(frozen=True, kw_only=True)
 class Database:
@@ -65,6 +72,7 @@ class Redis:
 class S3:
     """The S3 port."""
     host: str = setting("127.0.0.1", "Address the gateway listens on.")
+    dual_stack: bool = setting("false", "With the host `0.0.0.0`, also listen on every IPv6 address, as `objstore server` does for `:PORT`.")
     port: int = setting("9000", "Port the gateway listens on.", kind=text.port)
     url: str = setting("", "Public URL of the S3 API, such as `https://s3.example.org`. Defaults to the listening address.", kind=text.origin)
     workers: int = setting("auto", "Gateway worker processes; `auto` is one per two cores, which leaves the others to PostgreSQL, nodes and the kernel.", kind=text.count_or_half_the_cores)
@@ -111,6 +119,7 @@ class Namespace:
 class Console:
     """The console port: the dashboard, the REST and GraphQL APIs and the Django admin."""
     host: str = setting("127.0.0.1", "Address the console listens on.")
+    dual_stack: bool = setting("false", "With the host `0.0.0.0`, also listen on every IPv6 address, as `objstore server` does for `:PORT`.")
     port: int = setting("9001", "Port the console listens on.", kind=text.port)
     threads: int = setting("4", "Threads that run requests; each uses a database connection. Transferring an object body needs none.", kind=text.positive)
     allowed_hosts: tuple[str, ...] = setting("*", "Allowed values of the Host header.")
@@ -186,12 +195,12 @@ class Nodes:
     gone_after_s: float = setting("10", "How long a drive may be missing before it is marked gone and its shards are repaired.", kind=text.positive_number)
     poll_s: float = setting("1", "Interval between node health checks.", kind=text.positive_number)
     reserve_fraction: float = setting("0.05", "Fraction of each drive to keep free.", kind=text.fraction)
-    reserve_bytes: int = setting("2GiB", "Bytes to keep free on each drive; the larger reserve applies.", kind=text.size)
+    reserve_bytes: int | None = setting("", "Bytes to keep free on each drive; the larger reserve applies. If empty, it is 2 GiB or a fifth of the disk, whichever is less.", kind=text.optional_size)
     request_timeout_s: float = setting("10", "Timeout of a request to a node.", kind=text.positive_number)
 
     def reserve(self, size_bytes: int) -> int:
         """Bytes kept free of a file system of that size."""
-        return max(int(size_bytes * self.reserve_fraction), self.reserve_bytes)
+        return drive_reserve(size_bytes, self.reserve_fraction, self.reserve_bytes)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -10,8 +10,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore_core.base.settings.file import read_entries
+from objstore_core.base.settings.unprefixed import PASS_PREFIX
 
 CONFIG_VARIABLE = "OBJSTORE_CONFIG"
+# These take precedence over the unprefixed names, which an application may use too.
+PREFIXED = {"OBJSTORE_DATABASE_URL": "DATABASE_URL", "OBJSTORE_REDIS_URL": "REDIS_URL"}
 # An empty variable is an unset one, except for these: deployments rely on it meaning "false",
 # "no names" or "every interface".
 EMPTY_IS_A_VALUE = (
@@ -65,21 +68,27 @@ def merge_sources(
     problems: list[str],
 ) -> dict[str, RawValue]:
     """What was set, by variable name: flags over environment over file. Appends to `problems`."""
-    known = {setting.env for setting in settings} | {CONFIG_VARIABLE}
+    known = {setting.env for setting in settings} | {CONFIG_VARIABLE, *PREFIXED}
     values = {}
     for name, text in sorted(env.items()):
-        if _SERVICE_LINK.match(f"{name}={text}"):
+        if is_service_link(name, text) or name.startswith(PASS_PREFIX):
             continue
         if name not in known:
             if name.startswith("OBJSTORE_"):
                 problems.append(unknown_setting(name, known))
         elif text.strip() or name in EMPTY_IS_A_VALUE:
             values[name] = RawValue(text, name)
+    values |= {plain: values.pop(name) for name, plain in PREFIXED.items() if name in values}
     values.update(flags)
     if file := values.pop(CONFIG_VARIABLE, None):
         path = Path(os.path.expanduser(file.text.strip())).absolute()
         return _file_values(path, settings, problems) | values
     return values
+
+
+def is_service_link(name: str, text: str) -> bool:
+    """Whether Kubernetes set this variable to describe a service."""
+    return _SERVICE_LINK.match(f"{name}={text}") is not None
 
 
 def normalize_key(key: str) -> str:

@@ -166,6 +166,11 @@ def path(raw: str) -> Path:
     return Path(os.path.expanduser(raw)).absolute()
 
 
+def path_text(value: Path) -> str:
+    """A path as a setting. A final slash keeps whitespace at its end from being stripped."""
+    return f"{value}/" if str(value)[-1].isspace() else str(value)
+
+
 def words(raw: str) -> tuple[str, ...]:
     return tuple(word.strip() for word in raw.split(",") if word.strip())
 

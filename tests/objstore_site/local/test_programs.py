@@ -106,3 +106,16 @@ def test_a_newer_minor_release_is_installed_beside_the_running_one(
     assert programs.update_postgresql(16) == ("16.14", "16.15")
     assert programs.version_text(programs.postgresql(16) / "postgres") == "16.15"
     assert programs.version_text(running / "postgres") == "16.14"
+
+
+def test_the_machines_servers_save_the_download(
+    alone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    postgresql = _has(alone / "15" / "bin", "15.18")
+    assert programs.needs_download()
+    redis = _has(alone.parent / "bin", "7.0.15") / "redis-server"
+    redis.with_name("postgres").rename(redis)
+    monkeypatch.setattr(programs, "fetch", lambda *_: pytest.fail("tried to download"))
+
+    assert not programs.needs_download()
+    assert (programs.postgresql(None), programs.redis_server()) == (postgresql, redis)

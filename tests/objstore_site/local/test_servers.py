@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+import kombu
 import psycopg
 import pytest
 import redis
 
+from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_site.local import privileges
+from objstore_site.local.home import Home
 from objstore_site.local.postgres import EmbeddedPostgres, create_database, is_alive
 from objstore_site.local.redis import EmbeddedRedis
 from objstore_site.local.waiting import wait_until
@@ -85,3 +90,42 @@ def test_a_surviving_redis_is_adopted(place: Path) -> None:
         assert client.ping()
     second.stop()
     assert first.process.wait(LONG_ENOUGH_S) == 0
+
+
+def test_a_failed_start_gives_postgresqls_own_message(place: Path) -> None:
+    server = _postgres(place)
+    server.initialize(None)
+    (place / "postgres.log").write_text('FATAL:  lock file "postmaster.pid" already exists\n')
+    rules, settings = place / "data" / "pg_hba.conf", place / "data" / "postgresql.auto.conf"
+
+    settings.write_text("no_such_thing = 1\n")
+    with pytest.raises(RuntimeError, match=r"exit code 1: .*no_such_thing.*FATAL"):
+        server.start()
+
+    settings.write_text("")
+    rules.write_text("local all all reject\n")
+    with pytest.raises(RuntimeError, match=r"refuses connections: .*pg_hba.conf rejects"):
+        server.start()
+    server.stop()
+
+
+def test_a_lock_file_whose_pid_another_program_has_now_is_disregarded(place: Path) -> None:
+    server, account = _postgres(place), privileges.server_account()
+    server.initialize(None)
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, user=account and account.uid) as other:
+        (place / "data" / "postmaster.pid").write_text(f"{other.pid}\n")
+        server.start()
+        assert server.postmaster().pid != other.pid
+        server.stop()
+
+
+def test_celery_reaches_a_socket_whose_path_has_a_urls_delimiters(place: Path) -> None:
+    home = Home(place / "a b?#%41;&=+'\"é\\@:")
+    home.prepare()
+    server = EmbeddedRedis(home.sockets() / "redis")
+    server.start()
+    try:
+        with kombu.Connection(RedisAddress.parse(server.url()).broker_url) as connection:
+            assert connection.channel().client.ping()
+    finally:
+        server.stop()

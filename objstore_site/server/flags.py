@@ -1,0 +1,71 @@
+"""The flags of `minio server`, including those that its help does not show."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from pathlib import Path
+
+from objstore_core.base.settings.flags import settings_parser
+
+SWITCHES_WITHOUT_EFFECT = ("quiet", "anonymous", "json", "compat", "no-compat", "log-compress")
+OPTIONS_WITHOUT_EFFECT = (
+    "ftp", "sftp", "listeners", "interface", "shutdown-timeout", "idle-timeout",
+    "read-header-timeout", "conn-user-timeout", "dns-cache-ttl", "max-idle-conns-per-host",
+    "crossdomain-xml", "memlimit", "send-buf-size", "recv-buf-size", "log-dir", "log-size",
+    "log-prefix",
+)  # fmt: skip
+_WITHOUT_EFFECT = (*SWITCHES_WITHOUT_EFFECT, *OPTIONS_WITHOUT_EFFECT)
+_NAMES = (
+    *_WITHOUT_EFFECT,
+    "address",
+    "console-address",
+    "certs-dir",
+    "config-dir",
+    "config",
+    "help",
+)
+
+
+def build_parser() -> argparse.ArgumentParser:
+    """The command's parser, also for the command reference and shell completion."""
+    parser = argparse.ArgumentParser(
+        prog="objstore server",
+        usage="objstore server [OPTION ...] DIR{1...N}",
+        description="Start a whole store in the place of `minio server`. Ctrl-C stops it.",
+        parents=[settings_parser()],
+        allow_abbrev=False,
+    )
+    add = parser.add_argument
+    add(
+        "directories",
+        nargs="*",
+        metavar="DIR",
+        help="The data directories; default: MINIO_VOLUMES.",
+    )
+    add("--address", help="[HOST]:PORT of S3; default: :9000.")
+    add("--console-address", help="[HOST]:PORT of the console; default: :9001, or a free port.")
+    add("--certs-dir", "-S", type=Path, help="Holds public.crt and private.key.")
+    add("--config-dir", "-C", type=Path, help="Its subdirectory certs is the default --certs-dir.")
+    for name in SWITCHES_WITHOUT_EFFECT:
+        add(f"--{name}", action="store_true", help="Accepted, without any effect.")
+    for name in OPTIONS_WITHOUT_EFFECT:
+        add(f"--{name}", metavar="VALUE", help="Accepted, without any effect.")
+    return parser
+
+
+def normalize(argv: list[str]) -> Iterator[str]:
+    """Rewrite Go's spellings, `-address X` and `--quiet=true`, for argparse."""
+    for word in argv:
+        name = word.lstrip("-").partition("=")[0]
+        if not word.startswith("-") or name not in _NAMES:
+            yield word
+        elif name in SWITCHES_WITHOUT_EFFECT:
+            yield f"--{name}"
+        else:
+            yield f"--{word.lstrip('-')}"
+
+
+def ignored(arguments: argparse.Namespace) -> list[str]:
+    """The given flags that have no effect."""
+    return [f"--{name}" for name in _WITHOUT_EFFECT if getattr(arguments, name.replace("-", "_"))]

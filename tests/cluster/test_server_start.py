@@ -1,0 +1,61 @@
+"""A real `objstore server` in an environment that was not made for it, started twice."""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from storage_nodes.formats.shard_name import JOURNAL
+from tests.support.accounts import client_for
+from tests.support.local_store import SMALL, LocalStore, wait_for
+
+pytestmark = pytest.mark.cluster
+
+KEY = ("owner", "owners-password")
+VARIABLES = {
+    "MINIO_ROOT_USER": KEY[0],
+    "MINIO_ROOT_PASSWORD": KEY[1],
+    "OBJSTORE_S3_HOST": "127.0.0.1",
+    "OBJSTORE_CONSOLE_HOST": "127.0.0.1",
+    "DATABASE_URL": "postgresql:///app?host=/nonexistent",
+    "REDIS_URL": "unix:///nonexistent",
+    "PGPORT": "6543",
+    "BROKER_URL": "memory://",
+    "CELERY_BROKER_URL": "memory://",
+    "DJANGO_SETTINGS_MODULE": "app.settings",
+    "WEB_CONCURRENCY": "auto",
+    "LC_ALL": "xx_XX.UTF-8",
+}
+
+
+@pytest.fixture
+def store():
+    with tempfile.TemporaryDirectory(prefix="objstore-test-") as parent:
+        os.chmod(parent, 0o755)
+        store = LocalStore(Path(parent, "a,b 'c\" $home %41 {é}[*]?#\\\n;x "), SMALL | VARIABLES)
+        store.run_command = [sys.executable, "manage.py", "server", "--compat", str(store.home)]
+        yield store
+        store.stop()
+
+
+def test_it_starts_among_foreign_variables_and_files_and_after_a_chmod(store):
+    (store.home / "logs").mkdir(parents=True)
+    (store.home / ".DS_Store").touch()
+    store.start()
+    s3 = client_for(store.access.endpoint, *KEY)
+    s3.put_object(Bucket="logs", Key="a", Body=b"kept")
+    store.wait_for_console()
+    wait_for(lambda: any(store.home.glob(f"drives/*/*/{JOURNAL}/*")), "a job", tail=store.log_tail)
+    assert "logs" in store.manage("bucket", "list")
+    assert store.interrupt() == 0
+
+    subprocess.run(["chmod", "-R", "777", store.home], check=True)
+    (store.home / "later").mkdir()
+    store.start()
+    s3 = client_for(store.access.endpoint, *KEY)
+    assert [one["Name"] for one in s3.list_buckets()["Buckets"]] == ["later", "logs"]
+    assert s3.get_object(Bucket="logs", Key="a")["Body"].read() == b"kept"
+    assert (store.home / "keys").stat().st_mode & 0o007 == 0
