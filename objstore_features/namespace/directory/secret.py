@@ -41,6 +41,7 @@ def rotate_secret(actor: str) -> None:
         secret = os.urandom(32)
         for stage in (ACCEPT, USE, FORGET):
             _take_stage(stage, secret)
+        _require_only(secret)
         JoinToken.objects.all().delete()
         Notice.objects.filter(kind=notices.Kind.SECRET).delete()
         audit.record(actor, "namespace.rotate_secret", here.cell)
@@ -91,6 +92,17 @@ def replace(here: Membership, used: bytes, accepted: bytes | None) -> None:
 def _take_stage(stage: str, secret: bytes) -> None:
     _ask_every_cell(membership.require(), take_secret, stage=stage, secret=secret.hex())
     time.sleep(_SETTLE_S)
+
+
+def _require_only(secret: bytes) -> None:
+    """Until the last stage, a removed cell could have made another cell accept its own secret."""
+    held = _ask_every_cell(membership.require(), read_secrets)
+    wanted = [hashlib.sha256(secret).hexdigest()]
+    if others := sorted(cell for cell, digests in held.items() if digests != wanted):
+        raise OperationAborted(
+            f"{', '.join(others)} was given another secret during the rotation. Stop or cut off"
+            " any removed cell, and run `objstore namespace rotate-secret`."
+        )
 
 
 def _ask_every_cell(here: Membership, function: object, **arguments: str) -> dict[str, list[str]]:
