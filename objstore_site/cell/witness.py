@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import signal
 import sys
 from contextlib import suppress
@@ -14,6 +15,7 @@ from objstore_core.base.errors import InvalidArgument, StoreError
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.lease_service import WITNESS, LeaseService
 from objstore_core.base.settings.flags import settings_parser
+from objstore_site.cell.leases import first_start
 from objstore_site.cell.leases.member import Member
 from objstore_site.failover.members import taken_port
 from objstore_site.hosts.network import listening_ip
@@ -50,7 +52,11 @@ def main() -> int:
     home = config().home
     try:
         member = _member(home / "witness", arguments.token, arguments.listen)
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        asyncio.run(first_start.refuse_lost_data(member))
         return _run(member, home)
+    except KeyboardInterrupt:
+        return 0
     except StoreError as error:
         sys.stderr.write(f"{error.message}\n")
     except (RuntimeError, OSError) as error:
@@ -82,7 +88,6 @@ def _member(directory: Path, token: str | None, listen: str | None) -> Member:
 def _run(member: Member, home: Path) -> int:
     log = home / "logs" / "leases.log"
     process = member.start(member.command(), home, log)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     sys.stdout.write(f"The witness listens on ports {member.port} and {member.port + 1}.\n")
     sys.stdout.flush()
     try:

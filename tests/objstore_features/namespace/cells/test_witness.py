@@ -12,11 +12,14 @@ from tests.support.local_store import free_ports
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 
+def command_of(home, *arguments):
+    entry = "import sys; from objstore_site.cli import main; sys.exit(main())"
+    return [sys.executable, "-c", entry, "witness", "--home", str(home), *arguments]
+
+
 @contextmanager
 def witness(home, *arguments):
-    entry = "import sys; from objstore_site.cli import main; sys.exit(main())"
-    command = [sys.executable, "-c", entry, "witness", "--home", str(home), *arguments]
-    with subprocess.Popen(command) as process:
+    with subprocess.Popen(command_of(home, *arguments)) as process:
         try:
             yield
         finally:
@@ -33,6 +36,11 @@ def test_a_witness_lets_one_of_two_cells_take_over_from_the_other(east, west, tm
     assert (started["state"], started["max_lag_s"]) == ("starting", 300)
     with witness(tmp_path, started["witness_token"]):
         west.wait(lambda: west.sql("SELECT FROM namespace_holding WHERE leased <> ''"), "the lease")
+    emptied = tmp_path / "emptied"
+    refused = subprocess.run(
+        command_of(emptied, started["witness_token"]), capture_output=True, text=True, check=False
+    )
+    assert (refused.returncode, "has lost its data" in refused.stderr) == (1, True)
     with witness(tmp_path):
         west.wait(lambda: "lease service" not in west.problems(), "the witness to return")
         put(east, bucket, "k")
