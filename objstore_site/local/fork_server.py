@@ -1,8 +1,7 @@
 """Processes forked from one that has loaded what all of them need.
 
 Loading Django, Celery and the jobs takes a process a second of a core and 60 MB of its own. Here
-that happens once, while the servers start, and not beside the first requests of a store that has
-just become ready.
+that happens once. What S3 needs is loaded while the servers start, and the rest afterwards.
 
 Here: both ends, `ForkServer` for the runner and `main` for the process itself. Not here: which
 processes are started so (`plan`). The gateway and the nodes must outlive the fork server, so the
@@ -13,9 +12,11 @@ Promise: whatever ends the fork server ends its children, and whatever ends the 
 
 from __future__ import annotations
 
+import atexit
 import gc
 import importlib
 import json
+import logging
 import os
 import runpy
 import signal
@@ -34,29 +35,33 @@ from objstore_site.local import adoption, privileges
 from objstore_site.local.interpreter import Interpreter, Process
 
 # Loaded before anything is forked. None of them starts a thread or opens a connection.
-LOADED = (
+LOADED_FIRST = (
     "objstore_site.celery",
+    "objstore_site.hosts.membership",
+    "objstore_site.processes.usable",
+    "workers.runtime.dispatcher",
+    "storage_nodes.node.daemon",
+    "objstore_site.processes.gateway",
+    "objstore_site.processes.safety",
+    "objstore_site.s3_asgi",
+)
+LOADED = (
+    *LOADED_FIRST,
     "celery.bin.celery",
     "celery.concurrency.prefork",
     "celery.concurrency.thread",
     "celery.worker.consumer",
     "celery.apps.worker",
     "kombu.transport.redis",
-    "objstore_site.hosts.membership",
-    "objstore_site.processes.usable",
     "workers.runtime.beat",
-    "workers.runtime.dispatcher",
     "workers.runtime.scaling",
     "workers.runtime.watchdog",
-    "storage_nodes.node.daemon",
-    "objstore_site.processes.gateway",
-    "objstore_site.processes.safety",
-    "objstore_site.s3_asgi",
     "objstore_site.console.web",
     "objstore_site.wsgi",
     "objstore_site.urls",  # Celery loads it too, for Django's system checks
 )
 _MOST_BYTES = 64 << 10
+_LOAD_REST = b"load"
 
 
 @dataclass
@@ -104,6 +109,7 @@ class ForkServer:
         self._log = log
         self._process: subprocess.Popen[bytes] | None = None
         self._orders: socket.socket | None = None
+        self._wants_rest = False
 
     def begin(self) -> socket.socket:
         """Let it load; where orders go."""
@@ -113,7 +119,20 @@ class ForkServer:
             with theirs:
                 command = ["objstore_site.local.fork_server"]
                 self._process = self._interpreter.start(command, self._log, theirs.fileno())
+            if self._wants_rest:
+                with suppress(OSError):
+                    self._orders.send(_LOAD_REST)
         return self._orders
+
+    def load_rest(self, *, wait: bool) -> None:
+        """Let it load what the workers and the console share. It forks nothing meanwhile."""
+        orders, self._wants_rest = self.begin(), True
+        ours, theirs = socket.socketpair()
+        with ours, suppress(OSError):  # the next `start` reports that it has died
+            with theirs:
+                socket.send_fds(orders, [_LOAD_REST], [theirs.fileno()])
+            if wait:
+                ours.recv(1)
 
     def start(self, command: Sequence[str], log: Path, *handover: int) -> Forked:
         """The same as `Interpreter.start`, once everything is loaded.
@@ -168,19 +187,42 @@ class Independent:
 
 def main() -> None:
     """Load, fork as ordered, and in each child be the program that was asked for."""
-    # Collections would take time, and leave holes that each child writes into.
-    gc.disable()
-    for name in LOADED:
-        importlib.import_module(name)
-    importlib.import_module("workers.runtime.tasks").load_handlers()
-    gc.freeze()
-    gc.enable()
+    exit_codes: list[int] = []
+    atexit.register(_exit_at_once, exit_codes)  # registered first, so it runs last
+    _load(LOADED_FIRST)
     command = _fork_as_ordered(socket.socket(fileno=sys.stdin.fileno()))
     if command:
         # As long as the command line of the fork server, at most.
         setproctitle(" ".join(["objstore", *command[1:]]))
         sys.argv[1:] = command[1:]
-        runpy.run_module(command[0], run_name="__main__", alter_sys=True)
+        try:
+            runpy.run_module(command[0], run_name="__main__", alter_sys=True)
+        except SystemExit as error:
+            code = error.code
+            exit_codes.append(code if isinstance(code, int) else int(code is not None))
+            raise
+        exit_codes.append(0)
+
+
+def _exit_at_once(exit_codes: list[int]) -> None:
+    """Skip the interpreter's teardown, which would copy every shared page only to free it."""
+    if exit_codes:
+        logging.shutdown()
+        with suppress(OSError, ValueError):
+            sys.stdout.flush()
+            sys.stderr.flush()
+        os._exit(exit_codes[0])
+
+
+def _load(modules: Sequence[str], *, with_handlers: bool = False) -> None:
+    # Collections would take time, and leave holes that each child writes into.
+    gc.disable()
+    for name in modules:
+        importlib.import_module(name)
+    if with_handlers:
+        importlib.import_module("workers.runtime.tasks").load_handlers()
+    gc.freeze()
+    gc.enable()
 
 
 def _fork_as_ordered(orders: socket.socket) -> list[str]:
@@ -203,6 +245,11 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
         order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, 2)
         if not order:
             return []
+        if order == _LOAD_REST:
+            _load(LOADED, with_handlers=True)
+            for waiting in lines:
+                os.close(waiting)
+            continue
         news_of_it = socket.socket(fileno=lines[0])
         # A child that dies at once is told of after its birth.
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGCHLD})

@@ -154,7 +154,7 @@ class Runner:
         self._launch(plan.doors())
         background = plan.background()
         self._wait_until_ready(background)
-        self._launch(background)
+        self._launch_background(background)
         terminal.step("background", "worker, beat, console and metrics started")
         if membership.has_joined(home.path):
             terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
@@ -227,6 +227,12 @@ class Runner:
             self.children.append(child)
             child.start()
 
+    def _launch_background(self, waiting: list[Child]) -> None:
+        assert self.plan is not None
+        self.plan.fork_server.load_rest(wait=True)
+        self._launch(waiting)
+        waiting.clear()
+
     def _prepare_database(self, preparing: Child) -> None:
         """A migration takes as long as it takes. One that a failover ends is begun again."""
         for attempts_left in reversed(range(PREPARATIONS_IN_A_CLUSTER if self.cluster else 1)):
@@ -244,6 +250,8 @@ class Runner:
         assert self.servers is not None
         self._launch([preparing])
         assert preparing.process is not None
+        if self.plan is not None and not self.home.credentials.exists():
+            self.plan.fork_server.load_rest(wait=False)  # while the schema is created
         began = report_at = monotonic()
         while True:
             with suppress(subprocess.TimeoutExpired):
@@ -269,8 +277,7 @@ class Runner:
             if self.cluster is None and monotonic() > deadline:
                 raise Complaint(f"The gateway did not become ready: {reason}.")
             if self.cluster and monotonic() - deadline + READY_WITHIN_S > BACKGROUND_AFTER_S:
-                self._launch(background)
-                background.clear()
+                self._launch_background(background)
             waited = int(monotonic() - deadline + READY_WITHIN_S) // 5
             if waited > said:
                 said = waited
@@ -370,8 +377,10 @@ class Runner:
         reading, writing = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         self._wakeup = reading
         signal.set_wakeup_fd(writing, warn_on_full_buffer=False)
-        for one in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        for one in (signal.SIGINT, signal.SIGTERM):
             signal.signal(one, self._on_stop)
+        if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # as under nohup
+            signal.signal(signal.SIGHUP, self._on_stop)
         # Its handler does nothing; its arrival ends a sleep.
         signal.signal(signal.SIGCHLD, lambda signum, frame: None)
 

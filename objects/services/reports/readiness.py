@@ -24,6 +24,8 @@ from storage_nodes.cluster.inventory import count_active
 from storage_nodes.policy import policy
 
 _REMEMBER_S = 1.0
+# Until the first good answer, which a starting store waits for.
+_REMEMBER_AT_START_S = 0.1
 _ANSWER_WITHIN_S = 5.0
 
 
@@ -39,6 +41,7 @@ class Readiness:
         self._redis = address.async_client(timeout_s=answer_within_s) if address else None
         self._problems: list[str] = []
         self._asked_at = float("-inf")
+        self._remember_s = min(_REMEMBER_S, _REMEMBER_AT_START_S)
         self._lock = asyncio.Lock()
         self.is_being_replaced = False
 
@@ -49,10 +52,12 @@ class Readiness:
         if namespace.shared is not None and namespace.shared.is_isolated:
             return [namespace.ISOLATED]
         async with self._lock:
-            if monotonic() - self._asked_at >= _REMEMBER_S:
+            if monotonic() - self._asked_at >= self._remember_s:
                 found = await asyncio.gather(self.storage_problem(), self._delivery())
                 self._problems = [one for one in found if one]
                 self._asked_at = monotonic()
+                if not self._problems:
+                    self._remember_s = _REMEMBER_S
         return self._problems
 
     async def close(self) -> None:
