@@ -22,6 +22,7 @@ from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_core.base.io import bridge, descriptors
 from objstore_core.base.observability import metrics
 from objstore_core.base.tls import server_context
+from objstore_site.processes import listeners
 
 log = logging.getLogger(__name__)
 
@@ -87,6 +88,7 @@ def serve_console(config: Config) -> None:
         )
     )
     sockets = _listen(config.console.host, config.console.port)
+    sockets += listeners.ipv6_sockets(config, config.console.port)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, server.handle_exit)
     try:

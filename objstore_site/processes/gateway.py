@@ -34,6 +34,7 @@ from objstore_core.base.io import descriptors
 from objstore_core.base.proxies import behind_proxies
 from objstore_core.base.tls import server_context
 from objstore_site.local import privileges
+from objstore_site.processes import listeners
 
 log = logging.getLogger("objstore.gateway")
 
@@ -63,7 +64,7 @@ class _Listener:
     """Created before forking, so a worker can start while the certificate files are invalid."""
 
     tls: ssl.SSLContext | None
-    sock: socket.socket
+    sockets: list[socket.socket]
 
 
 def serve(config: Config) -> None:
@@ -86,7 +87,8 @@ def run(
 ) -> None:
     """Serve the `app` of a module until told to stop."""
     descriptors.allow_many()
-    listener = _Listener(tls, _listen(host, port, config.s3.backlog))
+    sockets = [_listen(host, port, config.s3.backlog), *listeners.ipv6_sockets(config, port)]
+    listener = _Listener(tls, sockets)
     # By name: models cannot be imported before Django's registry is filled. Before the workers
     # are forked: they share its memory, and one that is replaced is ready at once.
     application = importlib.import_module(module).app
@@ -257,19 +259,23 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
         stall_s=config.s3.idle_timeout_s,
         refusing=behind_proxies(application.refuse, config.proxy.trusted),
     )
-    server = await loop.create_server(
-        connections,
-        sock=listener.sock,
-        backlog=config.s3.backlog,
-        ssl=listener.tls,
-        ssl_handshake_timeout=_HANDSHAKE_TIMEOUT_S if listener.tls else None,
-        ssl_shutdown_timeout=config.s3.idle_timeout_s if listener.tls else None,
-    )
+    servers = [
+        await loop.create_server(
+            connections,
+            sock=sock,
+            backlog=config.s3.backlog,
+            ssl=listener.tls,
+            ssl_handshake_timeout=_HANDSHAKE_TIMEOUT_S if listener.tls else None,
+            ssl_shutdown_timeout=config.s3.idle_timeout_s if listener.tls else None,
+        )
+        for sock in listener.sockets
+    ]
     watching = asyncio.create_task(connections.watch())
     broken = asyncio.create_task(application.wait_until_broken())
     broken.add_done_callback(lambda _: told.set())
     await told.wait()
-    server.close()
+    for server in servers:
+        server.close()
     if broken.done():
         # Its requests and its shutdown may hang like its writes, and its successor waits.
         loop.call_later(_BROKEN_STOP_S, os._exit, 1)

@@ -54,7 +54,7 @@ if "patient" in sys.argv:
     gateway.AGAIN_AFTER_S = gateway.LONGEST_AGAIN_AFTER_S = gateway.SETTLED_AFTER_S = 3600.0
 listener = gateway._listen(config.s3.host, config.s3.port, config.s3.backlog)
 print(listener.getsockname()[1], flush=True)
-gateway._Parent(config, gateway._Listener(None, listener), Application(), config.s3.workers).run()
+gateway._Parent(config, gateway._Listener(None, [listener]), Application(), config.s3.workers).run()
 """
 
 
