@@ -1,6 +1,7 @@
 """The `objstore` command of a built wheel runs small stores outside the checkout."""
 
 import json
+import os
 import random
 import re
 import shutil
@@ -12,7 +13,9 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from benchmarks import processes
 from objstore_aliases import MOVED
+from objstore_pytest import temporary_store
 from tests.support.accounts import patient_client
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.repository import PACKAGES, REPOSITORY
@@ -41,7 +44,8 @@ def source(tmp_path_factory):
     source = tmp_path_factory.mktemp("source")
     for name in (*PACKAGES, "requirements", "benchmarks"):
         shutil.copytree(REPOSITORY / name, source / name)
-    for name in ("pyproject.toml", "setup.py", "objstore_aliases.py", "README.md", "LICENSE"):
+    modules = ("objstore_aliases.py", "objstore_pytest.py")
+    for name in ("pyproject.toml", "setup.py", *modules, "README.md", "LICENSE"):
         shutil.copy(REPOSITORY / name, source)
     for name in (*NEW_FILES, *STALE_FILES):
         (source / name).parent.mkdir(parents=True, exist_ok=True)
@@ -114,10 +118,14 @@ def test_the_wheel_holds_nothing_of_an_earlier_build(installed):
     assert [name for name in stale if (installed / name).exists()] == []
 
 
-def test_the_wheel_has_nine_top_level_names(installed):
+def test_the_wheel_has_ten_top_level_names(installed):
     names = {path.stem for path in installed.iterdir() if path.suffix != ".dist-info"}
 
-    assert names - {"added", "bin", "__pycache__"} == {*PACKAGES, "objstore_aliases"}
+    assert names - {"added", "bin", "__pycache__"} == {
+        *PACKAGES,
+        "objstore_aliases",
+        "objstore_pytest",
+    }
     assert len(PACKAGES) == 8
 
 
@@ -218,3 +226,36 @@ def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, poli
     status = store.manage_json("cluster", "status")
     assert [Path(drive["path"]).name for drive in status["drives"]] == drives
     assert status["tolerance"]["policy"] == policy
+
+
+USERS_CONFTEST = """
+import pathlib, pytest, workers
+
+@pytest.fixture(scope="session")
+def objstore_settings():
+    return {"s3.region": workers.REGION}
+
+@pytest.fixture(autouse=True)
+def note_home(objstore_server):
+    assert objstore_server.region == "eu-west-1"
+    pathlib.Path("home").write_text(str(objstore_server.home))
+"""
+
+
+def test_the_manuals_pytest_example_gets_a_store_and_leaves_nothing(installed, tmp_path):
+    section = (REPOSITORY / "docs/clients.md").read_text().partition("with pytest")[2]
+    (tmp_path / "test_app.py").write_text(section.split("```")[1].removeprefix("python"))
+    (tmp_path / "conftest.py").write_text(USERS_CONFTEST)
+    (tmp_path / "workers.py").write_text("REGION = 'eu-west-1'")
+    variables = {"PATH": os.defpath, "PYTHONPATH": str(installed), "DATABASE_URL": "sqlite://"}
+
+    subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, env=variables, check=True)
+
+    home = Path((tmp_path / "home").read_text())
+    assert not home.parent.exists()
+    assert not processes.of_home(home)
+
+
+def test_a_temporary_store_names_a_wrong_setting():
+    with pytest.raises(RuntimeError, match="regoin"), temporary_store({"s3.regoin": "x"}):
+        pass
