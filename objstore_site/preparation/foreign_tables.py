@@ -11,7 +11,9 @@ from objstore_core.base.config import config
 from objstore_site.preparation import recorded_sql
 
 # Other applications have `auth_user` and `django_migrations` too, but not these.
-_IS_A_STORE = "SELECT to_regclass('retired_layout') IS NOT NULL AND to_regclass('drive') IS NOT NULL"
+_IS_A_STORE = (
+    "SELECT to_regclass('retired_layout') IS NOT NULL AND to_regclass('drive') IS NOT NULL"
+)
 # An extension's tables, such as PostGIS's, may come with every new database.
 _TABLES = """
 SELECT c.oid::regclass::text FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
