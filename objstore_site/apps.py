@@ -8,6 +8,8 @@ from typing import Any
 from django.apps import AppConfig
 from django.db.models.signals import pre_save
 
+from objstore_site.console.host_names import allow_underscores
+
 
 class SiteConfig(AppConfig):
     """The roof."""
@@ -18,6 +20,7 @@ class SiteConfig(AppConfig):
     def ready(self) -> None:
         """Checks register themselves when their module loads."""
         importlib.import_module("objstore_site.checks")
+        allow_underscores()
         pre_save.connect(_without_form, sender="axes.AccessAttempt")
 
 

@@ -21,7 +21,18 @@ class _KeyConverter(StringConverter):
     regex = r"[\s\S]+"
 
 
+class _KeyIdConverter(StringConverter):
+    # The first root key's id may contain slashes.
+    regex = ".+"
+
+    def to_python(self, value: str) -> str:
+        if value.removesuffix("/").endswith(("/rotate", "/limits")):
+            raise ValueError("This is the path of a subresource.")
+        return value
+
+
 register_converter(_KeyConverter, "key")
+register_converter(_KeyIdConverter, "keyid")
 
 
 @dataclass(frozen=True)

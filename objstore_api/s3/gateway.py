@@ -99,8 +99,12 @@ class Gateway:
         self._gate = Gate(settings.s3)
         self._has_minio_routes = settings.s3.minio_routes
         self._framing = Framing(
-            settings.limits, Watch(settings.s3.idle_timeout_s), settings.home / "tmp"
+            settings.limits,
+            Watch(settings.s3.idle_timeout_s),
+            settings.home / "tmp",
+            needs_length=not settings.s3.empty_put_without_length,
         )
+        self._has_default_cors = bool(settings.s3.default_cors_origins)
         self._identity = Identity()
         self._envelope = Envelope(self._identity)
         self._log = access_log
@@ -167,6 +171,8 @@ class Gateway:
                 headers = self._headers(call, reply, incoming)
             if "origin" in call.headers:
                 headers += await cors.response_headers(call, self._store, reply.status)
+            elif self._has_default_cors:
+                headers += cors.WITHOUT_ORIGIN
             if call.method in ("GET", "HEAD"):
                 headers = caching.with_cache_headers(call, reply.status, headers)
             await self._send(call, reply, headers, receive, send)

@@ -14,12 +14,14 @@ from datetime import datetime, timedelta
 from django.db import IntegrityError, transaction
 
 from objstore_core.base import clock
+from objstore_core.base.config import config
 from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import audit
 from objstore_core.tenants.iam.models import IamSession, ServiceAccount
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccessKey, AccountUser, Audit, KeyUse
+from objstore_core.tenants.principal import is_access_key
 from objstore_core.tenants.values import Issued, KeyView
 
 # Base 32 as AWS writes it: nothing that looks like something else.
@@ -47,11 +49,13 @@ def add_key(
     """
     key_id = key_id or "OS" + _random(_ID_ALPHABET, 18)
     secret = secret or _random(_SECRET_ALPHABET, 40)
-    if not _ID.fullmatch(key_id):
+    if user.is_root and key_id == config().cluster.access_key:
+        _check_configured_id(key_id)
+    elif not _ID.fullmatch(key_id):
         raise ValidationError(
             "An access key id must be 3 to 128 letters, digits or . _ + = @ - characters."
         )
-    if _RESERVED_ID.fullmatch(key_id):
+    if _RESERVED_ID.fullmatch(key_id) or not is_access_key(key_id):
         raise ValidationError(f"The access key id {key_id} is reserved. Choose another.")
     _check_name(name)
     sealed = _sealed(secret, key_id)
@@ -196,6 +200,18 @@ def rename(key_id: str, name: str, actor: str = "") -> None:
     audit.record(actor, "key.rename", key_id, tenant_id=key.user.tenant_id, name=name)
 
 
+@transaction.atomic
+def set_expiry(key_id: str, expires_at: datetime | None, actor: str = "") -> None:
+    """Set when a key expires; None for never. Sessions that would outlast it end now."""
+    key = find_key(key_id)
+    key.expires_at = expires_at
+    key.save(update_fields=["expires_at"])
+    if expires_at is not None:
+        IamSession.objects.filter(source_key=key, expires_at__gt=expires_at).delete()
+    shown = expires_at and expires_at.isoformat()
+    audit.record(actor, "key.expiry", key_id, tenant_id=key.user.tenant_id, expires_at=shown)
+
+
 def disable(key_id: str, actor: str = "") -> KeyView:
     """Refuse a key from the next request on."""
     return enable(key_id, actor, enabled=False)
@@ -226,6 +242,14 @@ def list_keys(user: AccountUser | None = None, *, tenant: str | None = None) -> 
     if tenant is not None:
         found = found.filter(user__tenant__name=tenant)
     return [KeyView.of(key) for key in found]
+
+
+def _check_configured_id(key_id: str) -> None:
+    """The first root key may come from MinIO. A comma would end it in an Authorization header."""
+    if not 3 <= len(key_id) <= 128 or not key_id.isprintable() or "," in key_id:
+        raise ValidationError(
+            "The root access key id must be 3 to 128 printable characters, without a comma."
+        )
 
 
 def _check_name(name: str) -> None:

@@ -111,9 +111,12 @@ class AccessKey(models.Model):
     class Meta:
         db_table = "access_key"
         constraints = [
-            # A slash or a colon would be read as the end of the id by a credential scope or a log.
+            # The prefixes are those of other credentials (`principal.py`).
             models.CheckConstraint(
-                condition=Q(id__regex=r"^[A-Za-z0-9._+=@-]{3,128}$"), name="access_key_id"
+                condition=Q(
+                    id__regex=r"^(?!(console|role|session|system|token|user):)[^,\x01-\x1f]{3,128}$"
+                ),
+                name="access_key_id",
             ),
             models.CheckConstraint(condition=Q(rate_limit__gte=1), name="access_key_rate_limit"),
         ]

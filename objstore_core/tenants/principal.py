@@ -2,7 +2,7 @@
 
 An anonymous request has no caller. Each caller has a credential id, by which look-ups find it and
 commits check it again: the id of an access key, or one made by `token_credential`,
-`console_credential` or `signing_credential`. Those contain colons, which an access key's id cannot.
+`console_credential` or `signing_credential`. Those have prefixes that an access key's id cannot.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ from uuid import UUID
 from objstore_core.base.errors import InvalidToken
 from objstore_core.tenants.policy.statements import EVERYONE, Policy
 from objstore_core.tenants.policy.tags import tag_keys
+
+RESERVED_PREFIXES = ("console:", "role:", "session:", "system:", "token:", "user:")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -214,7 +216,7 @@ def console_credential(login_id: int, user_id: UUID) -> str:
 
 
 def is_access_key(credential: str) -> bool:
-    return ":" not in credential
+    return ":" not in credential or not credential.startswith(RESERVED_PREFIXES)
 
 
 def signing_credential(access_key: str, security_token: str | None) -> str:

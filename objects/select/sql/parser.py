@@ -254,7 +254,10 @@ class _Builder(Transformer[Token, Any]):
         return Node("reference", value=_path(steps))
 
     def member(self, name: Name) -> Step:
-        return name.unreserved()
+        return name
+
+    def keyword(self, token: Token) -> Name:
+        return Name(str(token), False, _position(token))
 
     def every_member(self, star: Token) -> Step:
         return Wildcard.MEMBERS

@@ -46,7 +46,7 @@ class ColumnScope(Scope):
             self._indexes[title.strip().lower()].append(index)
 
     def resolve(self, head: Name, steps: Sequence[Step]) -> Evaluator:
-        if steps and not self.is_alias(head):
+        if steps and not (self.is_alias(head) or head.matches("S3Object")):
             raise errors.InvalidTableAlias(
                 f"{shown(head.text)} at {head.position} is not the alias of S3Object."
             )
@@ -111,7 +111,16 @@ class NestedScope(Scope):
         self.members: set[str] | None = set()
 
     def resolve(self, head: Name, steps: Sequence[Step]) -> Evaluator:
-        path = list(steps) if self.is_alias(head) else [head, *steps]
+        if self.is_alias(head):
+            return self._follow(list(steps))
+        of_member = self._follow([head, *steps])
+        if not (steps and head.matches("S3Object")):
+            return of_member
+        # The table's name stands for the record too, unless that has a member of this name.
+        of_table = self._follow(list(steps))
+        return lambda one: of_table(one) if paths.child(one, head) is MISSING else of_member(one)
+
+    def _follow(self, path: list[Step]) -> Evaluator:
         if not path or not isinstance(path[0], Name):
             self.members = None
         elif self.members is not None:

@@ -111,7 +111,10 @@ class _ListView(AccessView):
 
     def post(self, request: HttpRequest) -> HttpResponse:
         action, item = request.POST.get("do"), request.POST.get("item", "")
-        if action not in ("enable", "disable", "delete", "revoke") or "/" in item:
+        is_path = "/" in item and not (
+            self.collection.name == "keys" and self.identity.keys().filter(pk=item).exists()
+        )
+        if action not in ("enable", "disable", "delete", "revoke") or is_path:
             raise InvalidArgument("Unknown action.")
         path = f"{self.collection.resource}/{item}"
         if action == "revoke" and self.collection.name == "roles":
@@ -180,7 +183,8 @@ def _register(kind: Collection) -> None:
     if kind.new_form:
         page(f"access/{kind.name}/new/", f"{kind.name}_new")(FormView)
     if kind.edit_form:
-        page(f"access/{kind.name}/<str:item>/edit/", f"{kind.name}_edit")(FormView)
+        item = "<path:item>" if kind.name == "keys" else "<str:item>"
+        page(f"access/{kind.name}/{item}/edit/", f"{kind.name}_edit")(FormView)
 
 
 for _kind in COLLECTIONS:

@@ -48,7 +48,7 @@ class AppKeyView(AccessView):
         )
 
 
-@page("access/keys/<str:item>/name/", "keys_name")
+@page("access/keys/<path:item>/name/", "keys_name")
 class KeyNameView(AccessView):
     role = Role.TENANT_USER
 

@@ -25,7 +25,7 @@ class BucketLimitsView(BucketPage):
     post = get
 
 
-@page("access/keys/<str:item>/limits/", "keys_limits")
+@page("access/keys/<path:item>/limits/", "keys_limits")
 class KeyLimitsView(AccessView):
     role = Role.TENANT_ADMIN
 

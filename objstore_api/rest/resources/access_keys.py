@@ -99,14 +99,14 @@ class AccessKeyListView(ApiView):
         return Response(IssuedKeySerializer(issued).data, status=201)
 
 
-@route("access-keys/<str:access_key>")
+@route("access-keys/<keyid:access_key>")
 class AccessKeyView(ApiView):
     role = Role.TENANT_USER
 
     @extend_schema(responses=AccessKeySerializer)
     def get(self, request: Request, access_key: str) -> Response:
         """Describe an access key."""
-        key = self.identity.keys().get(pk=access_key)
+        key = self.identity.keys().get(pk=self._key_id(access_key))
         denials.require(self.identity, key.user, "ListAccessKeys")
         return Response(AccessKeySerializer(key).data)
 
@@ -119,6 +119,7 @@ class AccessKeyView(ApiView):
         """Rename or disable an access key. An admin can enable it again."""
         if not (given := self.body(KeyChangeSerializer)):
             raise serializers.ValidationError({"enabled": "Give enabled or name."})
+        access_key = self._key_id(access_key)
         with transaction.atomic():
             if "name" in given:
                 keys.rename_key(self.identity, access_key, given["name"])
@@ -129,11 +130,16 @@ class AccessKeyView(ApiView):
     @extend_schema(responses={204: None})
     def delete(self, request: Request, access_key: str) -> Response:
         """Delete an access key."""
-        keys.delete_key(self.identity, access_key)
+        keys.delete_key(self.identity, self._key_id(access_key))
         return Response(status=204)
 
+    def _key_id(self, in_path: str) -> str:
+        """A trailing slash belongs to the id only if there is such a key."""
+        is_exact = not in_path.endswith("/") or self.identity.keys().filter(pk=in_path).exists()
+        return in_path if is_exact else in_path[:-1]
 
-@route("access-keys/<str:access_key>/rotate")
+
+@route("access-keys/<keyid:access_key>/rotate")
 class AccessKeyRotationView(ApiView):
     role = Role.TENANT_USER
 

@@ -80,7 +80,7 @@ class BucketLimitsView(DataView):
         return Response(limits.describe(changed))
 
 
-@route("access-keys/<str:access_key>/limits")
+@route("access-keys/<keyid:access_key>/limits")
 class AccessKeyLimitsView(ApiView):
     role = Role.TENANT_USER
     change_role = Role.TENANT_ADMIN

@@ -31,7 +31,8 @@ from objstore_core.tenants.principal import (
 _V2_FIELDS = ("awsaccesskeyid", "signature")
 _V4_FIELDS = ("x-amz-credential", "x-amz-signature", "x-amz-algorithm", "x-amz-date")
 _NEED_NO_CONDITION = {"policy", "x-amz-signature", *_V2_FIELDS}
-_CREDENTIAL = re.compile(r"([^/]+)/([0-9]{8})/([^/]+)/s3/aws4_request")
+_KEY_FIELDS = ("awsaccesskeyid", "x-amz-credential")
+_CREDENTIAL = re.compile(r"(.+)/([0-9]{8})/([^/]+)/s3/aws4_request")
 _EXPIRATION = re.compile(r"[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|\+00:00)")
 
 
@@ -57,7 +58,7 @@ class FormSignature:
         token = fields.get("x-amz-security-token")
         is_v2 = not fields.keys().isdisjoint(_V2_FIELDS)
         for name in ("policy", *(_V2_FIELDS if is_v2 else _V4_FIELDS)):
-            if not fields.get(name) or not fields[name].isascii():
+            if not fields.get(name) or not (name in _KEY_FIELDS or fields[name].isascii()):
                 raise InvalidArgument(
                     f"A signed form needs a valid {name} field.", argument_name=name
                 )

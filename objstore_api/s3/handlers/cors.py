@@ -5,12 +5,16 @@ import asyncio
 from buckets.configuration.cors import CorsConfiguration, CorsRule
 from objects.metadata.found import Found, Question
 from objects.store import Store
+from objstore_api.s3.handlers import default_cors
 from objstore_api.s3.wire import Call, Header, Reply, header
+from objstore_core.base.config import config
 from objstore_core.base.errors import AccessForbidden, BadRequest, StoreError
 
 _METHOD = "access-control-request-method"
 _VARY = (b"vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 _LOOKUP_TIMEOUT_S = 2.0
+# Keeps a cache from serving a script the copy that it fetched without CORS headers.
+WITHOUT_ORIGIN = ((b"vary", b"Origin"),)
 
 
 async def preflight(call: Call, store: Store) -> Reply:
@@ -22,7 +26,7 @@ async def preflight(call: Call, store: Store) -> Reply:
         raise BadRequest("Invalid Access-Control-Request-Method: null")
     names = call.headers.get("access-control-request-headers", "").replace(",", " ").lower().split()
     cors = await _configuration(call, store)
-    rule = cors.find(origin, method, names) if cors else None
+    rule = cors.find(origin, method, names) if cors else _default_rule(origin, method)
     if rule is None:
         reason = (
             "No CORS rule allows this request" if cors else "CORS is not enabled for this bucket"
@@ -47,11 +51,15 @@ async def response_headers(call: Call, store: Store, status: int) -> list[Header
             cors = await _configuration(call, store)
     except (StoreError, TimeoutError):
         return []  # only refused requests need a look-up, and their own error is the one to send
-    if cors is None:
+    if cors is None and not config().s3.default_cors_origins:
         return []
-    origin = call.headers["origin"]
-    rule = cors.find(origin, call.headers.get(_METHOD, call.method))
+    origin, method = call.headers["origin"], call.headers.get(_METHOD, call.method)
+    rule = cors.find(origin, method) if cors else _default_rule(origin, method)
     return [_VARY] if rule is None else _headers_of(rule, origin)
+
+
+def _default_rule(origin: str, method: str) -> CorsRule | None:
+    return default_cors.rule_for(config().s3.default_cors_origins, origin, method)
 
 
 async def _configuration(call: Call, store: Store) -> CorsConfiguration | None:

@@ -41,7 +41,10 @@ _MAX_DIGITS = 19
 class Framing:
     """Makes the body of each call."""
 
-    def __init__(self, limits: Limits, watch: Watch, directory: Path) -> None:
+    def __init__(
+        self, limits: Limits, watch: Watch, directory: Path, *, needs_length: bool = True
+    ) -> None:
+        self._needs_length = needs_length
         self._limits = limits
         self._directory = directory
         self._watch = watch
@@ -55,7 +58,10 @@ class Framing:
             return Incoming(receive, length, self._watch) if length else None
         coding = headers.get("transfer-encoding")
         if coding is None:
-            return None
+            if self._needs_length or call.operation.body != "payload":
+                return None
+            # Empty in HTTP/1.1. It is still read, because an HTTP/2 server may deliver bytes.
+            return Incoming(receive, None, self._watch)
         if coding.strip().lower() != "chunked":
             raise OperationNotImplemented(header="Transfer-Encoding", value=coding)
         return Incoming(receive, None, self._watch)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote_to_bytes
 
 from objstore_core.base.errors import AccessDenied, InvalidArgument, SignatureDoesNotMatch
+from objstore_core.base.signing import header_text
 
 SCHEME = "AWS "
 QUERY_FIELDS = ("AWSAccessKeyId", "Signature", "Expires")
@@ -42,7 +43,7 @@ def parse_authorization(value: str) -> Claim:
             argument_name="Authorization",
             argument_value=value,
         )
-    return Claim(access_key, signature)
+    return Claim(header_text.decoded(access_key), signature)
 
 
 def parse_query(query: Mapping[str, str]) -> Claim:

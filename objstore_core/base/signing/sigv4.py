@@ -19,6 +19,7 @@ from urllib.parse import unquote_to_bytes
 
 from objstore_core.base.errors import SignatureDoesNotMatch
 from objstore_core.base.hashing.checksums import EMPTY_SHA256
+from objstore_core.base.signing import header_text
 from objstore_core.base.signing.sigv4_claim import ALGORITHM, Claim
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
@@ -143,13 +144,13 @@ def verify(
     """The signing key when the claim holds; `SignatureDoesNotMatch` when it does not."""
     key = signing_key(secret, claim.day, claim.region, claim.service)
     leave_out = b"X-Amz-Signature" if claim.is_query else b""
-    spellings = [(raw_path, raw_query, True)]
-    for path, query, sorts_values in spellings:
+    spellings = [(raw_path, raw_query, True, headers)]
+    for path, query, sorts_values, values in spellings:
         canonical = canonical_request(
             method=method,
             raw_path=path,
             raw_query=query,
-            headers=headers,
+            headers=values,
             signed_headers=claim.signed_headers,
             payload_hash=payload_hash,
             leave_out=leave_out,
@@ -162,8 +163,10 @@ def verify(
             as_sent = text, canonical
             if raw_query.count(b"events=") > 1:
                 # MinIO's clients sign the values of this list in the order that they send them.
-                spellings.append((raw_path, raw_query, False))
-            spellings += [(*other, True) for other in _other_spellings(raw_path, raw_query)]
+                spellings.append((raw_path, raw_query, False, headers))
+            spellings += [(*one, True, headers) for one in _other_spellings(raw_path, raw_query)]
+            others = _other_headers(headers, claim.signed_headers.split(";"))
+            spellings += [(*one[:3], other) for other in others for one in spellings]
     text, canonical = as_sent
     raise SignatureDoesNotMatch(
         AWSAccessKeyId=claim.access_key,
@@ -171,6 +174,18 @@ def verify(
         signature_provided=claim.signature,
         canonical_request=canonical.decode("utf-8", "replace"),
     )
+
+
+def _other_headers(headers: Mapping[str, str], signed: list[str]) -> Iterator[Mapping[str, str]]:
+    """The signed headers as the client may have seen them."""
+    values = {name: headers.get(name, "") for name in signed}
+    if values.get("expect") == "":
+        # A proxy answers this header itself and drops it. It has only one valid value.
+        values["expect"] = "100-continue"
+        yield values
+    folded = {name: header_text.with_spaces_folded(value) for name, value in values.items()}
+    if folded != values:
+        yield folded
 
 
 def _other_spellings(raw_path: bytes, raw_query: bytes) -> Iterator[tuple[bytes, bytes]]:

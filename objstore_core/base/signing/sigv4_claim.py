@@ -18,6 +18,7 @@ from objstore_core.base.errors import (
     AuthorizationQueryParametersError,
     StoreError,
 )
+from objstore_core.base.signing import header_text
 
 ALGORITHM = "AWS4-HMAC-SHA256"
 QUERY_FIELDS = (
@@ -121,7 +122,7 @@ def _parsed_authorization(value: str) -> Claim:
         raise AuthorizationHeaderMalformed(f"Missing {missing.args[0]}.") from None
     if not is_hex64(signature):
         raise AuthorizationHeaderMalformed("Signature must be 64 hex digits.")
-    scope = _scope_of(credential, AuthorizationHeaderMalformed)
+    scope = _scope_of(header_text.decoded(credential), AuthorizationHeaderMalformed)
     _check_names(names, AuthorizationHeaderMalformed)
     return Claim(*scope, names, signature)
 

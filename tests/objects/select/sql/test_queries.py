@@ -112,10 +112,11 @@ def test_names_in_the_from_clause_follow_the_same_rules(kind):
 
 
 @pytest.mark.parametrize("word", ["CAST", "year", "Value"])
-def test_a_reserved_word_needs_quotes(word):
+def test_a_reserved_word_needs_quotes_except_after_a_dot(word):
     assert values(f'SELECT s."{word}" FROM S3Object s', f"{word}\n1\n", HEADED) == [["1"]]
-    with fails("ParseUnExpectedKeyword", f'column 10.*write "{word}"'):
-        values(f"SELECT s.{word} FROM S3Object s", f"{word}\n1\n", HEADED)
+    assert values(f"SELECT s.{word} FROM S3Object s", f"{word}\n1\n", HEADED) == [["1"]]
+    with fails("ParseUnExpectedKeyword", f'column 13.*write "{word}"'):
+        values(f"SELECT 1 AS {word} FROM S3Object s", f"{word}\n1\n", HEADED)
 
 
 @pytest.mark.parametrize(
