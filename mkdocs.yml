@@ -47,6 +47,7 @@ nav:
   - Set up:
       - sizing.md
       - how-to/small-host.md
+      - apply.md
       - how-to/cluster.md
       - how-to/high-availability.md
       - how-to/tls.md

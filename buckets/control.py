@@ -71,10 +71,12 @@ def create(
     object_lock: bool | None = None,
     container_name: str | None = None,
     actor: str = "",
+    claims_name: bool = True,
 ) -> BucketView:
     """Create a bucket. One's own bucket is returned as it is when nothing asked for differs.
 
     `BucketAlreadyOwnedByYou` when something does, `BucketAlreadyExists` when another has the name.
+    Without `claims_name`, the caller must call `Directory.bucket_created` before it commits.
     """
     check_bucket_name(name)
     storage_policy = _own_policy(storage_policy)
@@ -98,7 +100,7 @@ def create(
                 **settings,
             )
             _check_number(tenant_id)
-            if (namespace := directory.joined()) is not None:
+            if claims_name and (namespace := directory.joined()) is not None:
                 namespace.bucket_created(bucket)
             BucketDocument.objects.bulk_create(
                 BucketDocument(bucket=bucket, kind=kind, body=body)

@@ -94,6 +94,8 @@ def _refuse_without_store(arguments: list[str]) -> None:
         return
     if arguments[0] == "cluster" and WITHOUT_DATABASE.intersection(arguments[1:2]):
         return
+    if arguments[0] == "export" and "--schema" in arguments:
+        return
     if arguments[0] == "keys" and arguments[1:2] in ([], ["export"], ["import"]):
         return
     django.setup()

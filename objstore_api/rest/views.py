@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextvars import ContextVar
 from dataclasses import replace
 from functools import cached_property
-from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar
+from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar, cast
 from urllib.parse import unquote_to_bytes
 from uuid import UUID
 
@@ -46,6 +47,8 @@ T = TypeVar("T")
 TENANT_HEADER = "X-Objstore-Tenant"
 # Set in the WSGI environment by the console's own server, such as "1.3".
 TLS_VERSION = "objstore.tls_version"
+# Replaces `call` while a command calls a view. Rate limits and access logs then do not apply.
+service_runner: ContextVar[Callable[..., Any] | None] = ContextVar("service_runner", default=None)
 
 
 def call(
@@ -54,6 +57,8 @@ def call(
     **kwargs: P.kwargs,
 ) -> T:
     """`blocking.call` that fails with 503 when the service stops making progress."""
+    if runner := service_runner.get():
+        return cast("T", runner(service, *args, **kwargs))
 
     async def watched(store: Store) -> T:
         with StallWatchdog(config().s3.stall_timeout_s).watch():
@@ -178,6 +183,8 @@ class DataView(ApiView):
 
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         super().initial(request, *args, **kwargs)
+        if service_runner.get():
+            return
         # A page makes many calls in process, and must stay usable at any limit.
         if self.context.origin != "console" and request.method not in self.unlimited_methods:
             call(admission.admit, self.requester, self.kwargs.get("bucket"))
@@ -189,7 +196,7 @@ class DataView(ApiView):
         return response
 
     def finished(self, outcome: Outcome) -> None:
-        if not getattr(outcome, "is_pending", False):
+        if not (getattr(outcome, "is_pending", False) or service_runner.get()):
             self.logged.finish(outcome)
 
     @cached_property

@@ -10,7 +10,8 @@ import dataclasses
 import json
 import math
 from argparse import SUPPRESS, ArgumentParser, ArgumentTypeError
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -86,19 +87,8 @@ class NounCommand(StoreCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         noun = type(self).__module__.rpartition(".")[2]
-        try:
-            with acting_as(command_context(f"{noun} {options['verb']}")):
-                output = interfaces.COMMAND_RUNNER.load()(self, noun, options)
-        except StoreError as why:
-            raise CommandError(why.message) from None
-        except UnicodeEncodeError:
-            raise CommandError("An argument is not valid UTF-8.") from None
-        except OperationalError as why:
-            raise CommandError(f"The database cannot be used: {_first_line(why)}") from None
-        except ProgrammingError as why:
-            if not isinstance(why.__cause__, UndefinedTable | UndefinedFunction):
-                raise
-            raise CommandError("The database is not prepared. Run `objstore migrate`.") from None
+        with plain_errors(), acting_as(command_context(f"{noun} {options['verb']}")):
+            output = interfaces.COMMAND_RUNNER.load()(self, noun, options)
         self.stdout.write(output)
         if self.failure is not None:
             raise CommandError(self.failure[0], returncode=self.failure[1])
@@ -118,6 +108,23 @@ class NounCommand(StoreCommand):
         self.create_parser("objstore", "")
         does: Verb = self.parser_of(verb).get_default("does")
         return does
+
+
+@contextmanager
+def plain_errors() -> Iterator[None]:
+    """Turn the errors that a user can act on into one sentence each."""
+    try:
+        yield
+    except StoreError as why:
+        raise CommandError(why.message) from None
+    except UnicodeEncodeError:
+        raise CommandError("An argument is not valid UTF-8.") from None
+    except OperationalError as why:
+        raise CommandError(f"The database cannot be used: {_first_line(why)}") from None
+    except ProgrammingError as why:
+        if not isinstance(why.__cause__, UndefinedTable | UndefinedFunction):
+            raise
+        raise CommandError("The database is not prepared. Run `objstore migrate`.") from None
 
 
 def command_context(operation: str) -> RequestContext:

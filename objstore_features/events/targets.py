@@ -122,6 +122,11 @@ def change(
     return target
 
 
+def settings(target: EventTarget) -> dict[str, str]:
+    """The fields of its `Destination`, including the secrets."""
+    return asdict(_destination(target))
+
+
 def public_settings(target: EventTarget) -> dict[str, object]:
     """The settings that hold no secret. The URL may hold one, in any of its parts."""
     try:

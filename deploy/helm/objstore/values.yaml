@@ -8,6 +8,11 @@ secrets:
 # Further OBJSTORE_* variables for every process.
 settings:
   OBJSTORE_S3_WORKERS: "2"
+# Buckets, users and keys, applied at each install and upgrade; see docs/apply.md.
+# Give the file's content here, or use `--set-file apply=store.yaml`.
+apply: null
+#   buckets:
+#     uploads: {versioning: true}
 
 # Each node runs on its own machine and is its own zone. Drain one before lowering `replicas`.
 nodes:

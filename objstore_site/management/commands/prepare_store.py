@@ -86,6 +86,9 @@ class Command(StoreCommand):
         if current.cluster.default_buckets:
             default_buckets = import_module("objstore_site.declarations.default_buckets")
             _warn(home, default_buckets.create_missing(current))
+        if current.cluster.apply:
+            startup = import_module("objstore_site.declarations.startup")
+            _warn(home, startup.apply_at_start(current.cluster.apply, current.home))
 
     def _prepare_credentials(self, current: Config, home: Home) -> None:
         if membership.has_joined(current.home):

@@ -206,3 +206,15 @@ def test_a_joined_host_warns_of_what_it_does_not_apply(home, monkeypatch):
 
     prepared(home)
     assert not Home(home).warnings.exists()
+
+
+def test_a_start_creates_what_is_declared_and_leaves_its_warnings(home: Path) -> None:
+    (home / "store.yaml").write_text("keys: {declared: {user: root, secret_key: long-enough}}")
+    with configuration.override(cluster={"apply": home / "store.yaml"}):
+        prepared(home)
+        credentials.delete("declared")
+        prepared(home, default_buckets="inbox:public")
+
+    public, deleted = Home(home).warnings.read_text().splitlines()
+    assert "anyone can write" in public
+    assert "The key was deleted" in deleted

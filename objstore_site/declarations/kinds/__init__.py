@@ -1,0 +1,1 @@
+"""The kinds of resource. `catalogue` lists them."""

@@ -1,0 +1,59 @@
+"""The setting `cluster.apply`: applying a file before the store serves."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from importlib import import_module
+from pathlib import Path
+
+from django.db import transaction
+
+from objstore_core.base.errors import StoreError
+from objstore_features.namespace import membership
+from objstore_site.declarations import history, references
+from objstore_site.declarations.source import InvalidFile, Source
+
+# In the home: the digest of the version that this host last applied.
+_DIGEST_FILE = "applied.digest"
+
+
+def apply_at_start(path: Path, home: Path) -> list[str]:
+    """Returns warnings. `InvalidFile` stops the start, unless this version has worked before."""
+    source = references.load(path)
+    versions, own = history.History(source), home / _DIGEST_FILE
+    here = membership.load()
+    try:
+        with transaction.atomic():
+            history.lock()
+            if _is_outdated(versions, own):
+                return [
+                    f"{path} was not applied, because the store has had a newer version of it."
+                    " Update the file, or go back to it with `objstore apply`."
+                ]
+            # A bucket may have arrived from another cell without an entry in this audit log.
+            is_done = versions.is_in_effect() and here is None
+            warnings = [] if is_done else _apply(source, versions)
+    except StoreError as error:
+        return [f"{path} was not applied: {error.message} Run `objstore apply` later."]
+    except InvalidFile as error:
+        # Another cell must start to receive the directory's identities, which the file may need.
+        if not versions.was_applied() and (here is None or here.is_directory):
+            raise
+        return [f"{path} does not fit the store, and was not applied:", *str(error).splitlines()]
+    with suppress(OSError):  # a full disk must not stop the start
+        own.write_text(versions.digest)
+    return warnings
+
+
+def _is_outdated(versions: history.History, own: Path) -> bool:
+    """A host that had the latest version and now has an earlier one was rolled back on purpose."""
+    previous = own.read_text() if own.exists() else ""
+    return versions.was_applied() and versions.latest_digest() not in (versions.digest, previous)
+
+
+def _apply(source: Source, versions: history.History) -> list[str]:
+    # By name: most starts need none of the REST resources that it imports.
+    report = import_module("objstore_site.declarations.applying").apply(source, versions)
+    if not (report.skipped or versions.is_in_effect()):
+        versions.record(complete=True)  # spares the next start the comparison
+    return list(report.skipped)
