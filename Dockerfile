@@ -1,25 +1,29 @@
 # One image for every process of the store; compose, Kubernetes and plain `docker run` choose the role:
 #   docker run IMAGE objstore serve gateway
+#   docker run IMAGE server /data
 FROM python:3.12-slim AS build
 WORKDIR /opt/objstore
 RUN python -m venv .venv
 COPY . /src
 # --build-arg EXTRAS= leaves out llvmlite (180 MB).
 ARG EXTRAS=[fast-md5]
-# Backups need PostgreSQL's programs. py-rattler fetches them into .venv/servers, and is not needed afterwards.
+# py-rattler fetches PostgreSQL, Redis and MinIO's client from conda-forge, and is not needed afterwards.
 RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
     -c /src/requirements/base.txt -c /src/requirements/test.txt "/src$EXTRAS" \
- && .venv/bin/python -c "from objstore_site.local import programs; programs.postgresql(None)" \
+ && .venv/bin/python -m objstore_site.local.fetch \
+ && .venv/bin/python -m objstore_site.local.fetch /opt/objstore/.venv/mc minio-client \
  && .venv/bin/pip uninstall --yes py-rattler
 
 FROM python:3.12-slim
-# Compose files written for MinIO often run curl as their health check.
-RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
+# Compose files written for MinIO often run curl as their health check. initdb needs nss_wrapper under a uid without an account.
+RUN apt-get update && apt-get install --yes --no-install-recommends curl libnss-wrapper && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 900 --create-home --home-dir /var/lib/objstore objstore
+# pip compiles what it installs, but the base image has no bytecode for the standard library.
+RUN python -m compileall -q -x '/(tests?|site-packages)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 WORKDIR /opt/objstore
 COPY --from=build /opt/objstore/.venv .venv
 COPY manage.py ./
-ENV PATH=/opt/objstore/.venv/bin:$PATH \
+ENV PATH=/opt/objstore/bin:/opt/objstore/.venv/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
     DJANGO_SETTINGS_MODULE=objstore_site.settings \
@@ -32,8 +36,15 @@ RUN install -d -o objstore -g objstore /var/lib/objstore/keys /var/lib/objstore/
     /var/lib/objstore/drives/node-1 /var/lib/objstore/drives/node-2 /var/lib/objstore/drives/node-3
 # For `server /data`, as in MinIO's image, whose users mount certificates at /root/.minio/certs.
 RUN install -d -o objstore -g objstore /data /data1 /data2 /data3 /data4 && chmod 711 /root
+# Any uid can use a fresh named volume there.
+RUN chmod 1777 /data /data1 /data2 /data3 /data4 && chmod 755 /var/lib/objstore
 COPY deploy/entrypoint.sh /usr/local/bin/objstore-entrypoint
-USER objstore
+COPY deploy/image bin
+# The paths that scripts for MinIO's image use. They also expect `sh` to be bash, which expands {a,b}
+# and replaces itself with its last command, so that the server gets the signal to stop.
+RUN ln -s /opt/objstore/bin/objstore /usr/bin/minio && ln -s /opt/objstore/bin/mc /usr/bin/mc \
+ && ln -s /usr/local/bin/objstore-entrypoint /usr/bin/docker-entrypoint.sh && ln -sf bash /bin/sh
+# No USER: the entry point, `minio` and `objstore` fix the volume's owner and then give up root.
 EXPOSE 9000 9001 9091 9101
 ENTRYPOINT ["objstore-entrypoint"]
 CMD ["objstore", "serve", "gateway"]

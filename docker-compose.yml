@@ -13,6 +13,7 @@ x-store: &store
   pull_policy: never
   restart: unless-stopped
   init: true
+  user: objstore
   stop_grace_period: 40s
   environment: &environment
     DATABASE_URL: postgresql://objstore:${POSTGRES_PASSWORD:-objstore}@postgres/objstore

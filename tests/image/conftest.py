@@ -1,0 +1,28 @@
+"""The image's tests have mounts of their own, and a network with nothing but loopback."""
+
+import ctypes
+import os
+import subprocess
+
+import pytest
+
+NEW_MOUNTS_AND_NETWORK = 0x20000 | 0x40000000
+
+
+@pytest.fixture(scope="session", autouse=True)
+def namespaces():
+    libc = ctypes.CDLL(None, use_errno=True)
+    assert libc.unshare(NEW_MOUNTS_AND_NETWORK) == 0, os.strerror(ctypes.get_errno())
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
+@pytest.fixture
+def volume(tmp_path):
+    """An empty file system of 1 GiB that only root can write to."""
+    (path := tmp_path / "volume").mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g,mode=755", "volume", path], check=True)
+    yield path
+    for log in path.glob("**/logs/*.log"):
+        print(f"--- {log.name}\n{log.read_text(errors='replace')[-600:]}")
+    subprocess.run(["umount", "--lazy", path], check=True)
