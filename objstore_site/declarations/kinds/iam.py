@@ -44,7 +44,8 @@ class _Entity(Resource):
         if shown.get(_ATTACHED):
             names = {arn: name for name, arn in self._policy_arns().items()}
             shown[_ATTACHED] = sorted(names.get(arn, arn) for arn in shown[_ATTACHED])
-        return {name: shown[name] for name in self.shape().fields if name in shown}
+        fields = self.shape().fields
+        return {name: value for name, value in shown.items() if name in fields}
 
     def write(self, current: Json | None) -> None:
         changes = self.differing(current)
@@ -58,7 +59,7 @@ class _Entity(Resource):
             self.context.api.call("PATCH", f"{self.route}/*", self._id(), body=changes)
 
     def export(self) -> Json:
-        defaults = (("path", "/"), ("policy", {"Statement": []}))
+        defaults = {"path": "/", "policy": {"Statement": []}}.items()
         return dict(item for item in super().export().items() if item not in defaults)
 
     def _create(self, fields: Json) -> None:

@@ -29,7 +29,8 @@ class Tenant(Resource):
 
     def read(self) -> Json | None:
         fields = (*TenantChangeSerializer().fields, *limits.RANGES)
-        return models.Tenant.objects.filter(name=self.name).values(*fields).first()
+        row = models.Tenant.objects.filter(name=self.name).values(*fields).first()
+        return None if row is None else dict(row)
 
     def write(self, current: Json | None) -> None:
         api = self.context.api
