@@ -19,7 +19,6 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
-from objstore_core.base.isolation import python_command
 from objstore_site.local import temporary
 from objstore_site.local.plan import REPOSITORY
 
@@ -235,7 +234,7 @@ def fetch(directory: Path, packages: Sequence[str]) -> str:
     """
     if are_fetched(directory, packages):
         return ""
-    command = [*python_command("objstore_site.local.fetch"), str(directory), *packages]
+    command = [sys.executable, "-m", "objstore_site.local.fetch", str(directory), *packages]
     for _ in range(ATTEMPTS):
         try:
             done = subprocess.run(

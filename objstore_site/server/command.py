@@ -79,10 +79,8 @@ def configure(
     arguments, ours = _parse(argv, minio)
     named = directories.expand(arguments.directories or minio.get("MINIO_VOLUMES", "").split())
     # Not OBJSTORE_HOME: the image sets that to a directory outside the volume.
-    given_home = ours.get("OBJSTORE_HOME")
-    home, drives = directories.layout(
-        named, given_home and preview({"OBJSTORE_HOME": given_home}).home
-    )
+    given_home = preview(ours).home if "OBJSTORE_HOME" in ours else None
+    home, drives = directories.layout(named, given_home)
     ours["OBJSTORE_HOME"] = RawValue(path_text(home), "the directory")
     if is_filtered := shared_environment.should_filter(preview(ours)):
         shared_environment.remove_foreign()

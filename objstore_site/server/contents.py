@@ -31,7 +31,10 @@ def is_home(directory: Path) -> bool:
     """Whether a store has been started or prepared in the directory."""
     if any(os.path.exists(directory / sign) for sign in _SIGNS_OF_A_HOME):
         return True
-    return all(os.path.isdir(directory / name) for name in ("run", "logs", "keys"))
+    return any(
+        all(os.path.exists(directory / name) for name in ("run", *others))
+        for others in (("logs", "keys"), ("postgresql/PG_VERSION",), ("credentials.json",))
+    )
 
 
 def home_entries(home: Path) -> list[Path]:

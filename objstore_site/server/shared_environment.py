@@ -24,7 +24,7 @@ def should_filter(config: Config) -> bool:
     if os.path.exists(config.home / record.FILE):
         return True
     if not os.path.exists(Home(config.home).database / "PG_VERSION"):
-        return not os.path.exists(config.nodes.key_file)
+        return not any(map(os.path.exists, (config.nodes.key_file, Home(config.home).credentials)))
     url = environment().get("DATABASE_URL", "").strip()
     if not url or url != config.database.url:
         return False

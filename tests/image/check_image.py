@@ -88,6 +88,18 @@ def test_the_applications_variables_reach_neither_the_store_nor_its_commands(vol
         assert "files" in listed.stdout, listed.stderr
 
 
+def test_a_script_runs_the_server_in_the_background_and_sets_it_up(volume):
+    script = f"""
+        mkdir -p /export/files
+        minio server /export &
+        mc ready local && mc alias set s {URL} {shlex.join(KEY)} && mc mb -p s/files || exit
+        echo "set up" && wait
+    """
+    with server(volume, "", at="/export", entry=["sh", "-c", script]) as container:
+        container.wait_for_line("set up\n")
+        upload()
+
+
 def test_minio_as_the_command_with_an_application_that_makes_its_bucket(volume):
     key = ("minioadmin", "minioadmin")
     variables = dict(zip(OLD_ROOT, key, strict=True))

@@ -2,6 +2,7 @@
 
 import os
 import socket
+import subprocess
 from contextlib import ExitStack
 from unittest.mock import patch
 
@@ -81,8 +82,9 @@ def test_other_commands_ignore_them_only_on_such_a_home(start, tmp_path, home, e
         assert os.environ.get("DATABASE_URL") == expected
 
 
-def test_an_earlier_store_keeps_its_external_database(start, data):
-    make(data, "keys/node.key")
+@pytest.mark.parametrize("sign", ["keys/node.key", "credentials.json"])
+def test_an_earlier_store_keeps_its_external_database(start, data, sign):
+    make(data, "run/runner.lock", sign)
     assert start(**FOREIGN).database.url == URL
     assert os.environ["PGPORT"] == "6543"
     assert not (data / record.FILE).exists()
@@ -206,6 +208,11 @@ def test_config_takes_minios_file_and_ours(start, tmp_path):
 def test_an_address_without_a_host_means_both_families(start, address, both):
     found = start("--address", address).s3
     assert (found.host, found.dual_stack) == ("0.0.0.0", both)
+
+
+def test_settings_from_a_pipe_apply(start):
+    with subprocess.Popen(["echo", "s3: {port: 8}"], stdout=subprocess.PIPE) as writer:
+        assert start("--config", f"/dev/fd/{writer.stdout.fileno()}").s3.port == 8
 
 
 def test_minios_defaults_yield_to_variables(start, capsys):

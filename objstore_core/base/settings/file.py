@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 
 import yaml
@@ -31,8 +32,7 @@ class Entry:
 def read_entries(path: Path) -> list[Entry]:
     """Every key of a UTF-8 or UTF-16 file. `ConfigurationError` names the line at fault."""
     try:
-        with path.open("rb") as file:
-            content = file.read(MAX_SIZE_BYTES + 1)
+        content = _read_pipe(path) if path.is_fifo() else _read(path)
         if len(content) > MAX_SIZE_BYTES:
             raise ConfigurationError(f"{path} is larger than {MAX_SIZE_BYTES >> 10} KiB")
         _check_structure(content)
@@ -49,6 +49,15 @@ def read_entries(path: Path) -> list[Entry]:
         raise ConfigurationError(f"{path}, line {line}: {error.problem}{hint}") from None
     except (yaml.YAMLError, ValueError, OverflowError):
         raise ConfigurationError(f"{path} contains invalid characters; save it as UTF-8") from None
+
+
+def _read(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return file.read(MAX_SIZE_BYTES + 1)
+
+
+# A command may look at its settings before it applies them, and a pipe can be read only once.
+_read_pipe = lru_cache(maxsize=1)(_read)
 
 
 def _check_structure(content: bytes) -> None:

@@ -38,7 +38,10 @@ def _has(directory: Path, version: str) -> Path:
     return directory
 
 
-def test_without_any_a_sentence_says_why_and_what_to_install(alone: Path) -> None:
+def test_without_any_a_sentence_says_why_and_what_to_install(
+    alone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir("/")
     with pytest.raises(RuntimeError, match=r"conda-forge failed: .*apt install postgresql\)"):
         programs.postgresql(None)
     with pytest.raises(RuntimeError, match=r"conda-forge failed: .*apt install redis-server\)"):
