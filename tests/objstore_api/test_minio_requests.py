@@ -36,6 +36,21 @@ def test_a_signed_header_keeps_its_unicode_spaces(s3, bucket, space):
     assert stored.encode("latin-1").decode() == value
 
 
+@pytest.mark.parametrize(
+    ("name", "signed", "sent", "status"),
+    [
+        ("if-none-match", "*", "*\u202f", 403),
+        ("if-none-match", '"a", "b"', '"a",\u202f"b"', 403),
+        ("content-type", "image/png", "\u202fimage/png", 403),
+        ("x-amz-meta-title", "a", "a\u202f", 200),
+    ],
+)
+def test_a_unicode_space_lifts_no_signed_restriction(api, bucket, name, signed, sent, status):
+    url = api.signer.presign("PUT", f"{ENDPOINT}/{bucket}/a", expires_s=600, headers={name: signed})
+    request = plain("PUT", target_of(url), b"data").with_header(name.encode(), sent.encode())
+    assert api.site.send_s3(request).status == status
+
+
 @pytest.mark.parametrize(("name", "status"), [("expect", 200), ("content-type", 403)])
 def test_a_proxy_may_drop_no_signed_header_but_expect(api, bucket, name, status):
     signed = {name: "100-continue"}

@@ -183,7 +183,7 @@ def _other_headers(headers: Mapping[str, str], signed: list[str]) -> Iterator[Ma
         # A proxy answers this header itself and drops it. It has only one valid value.
         values["expect"] = "100-continue"
         yield values
-    folded = {name: header_text.with_spaces_folded(value) for name, value in values.items()}
+    folded = {name: header_text.with_spaces_folded(name, value) for name, value in values.items()}
     if folded != values:
         yield folded
 
