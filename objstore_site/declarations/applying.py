@@ -15,6 +15,7 @@ from objstore_core.base.errors import StoreError
 from objstore_core.base.request_context import acting_as
 from objstore_core.django_helpers.commands import command_context
 from objstore_site.declarations import history, parsing
+from objstore_site.declarations.kinds.keys import declared_secrets
 from objstore_site.declarations.problems import Refusal, invalid_file
 from objstore_site.declarations.report import Report
 from objstore_site.declarations.resource import Context, Resource, Skipped
@@ -31,7 +32,11 @@ def apply(
     @transaction.atomic
     def attempt() -> Report:
         history.lock()
-        resources = parsing.parse(source, Context(reactivate))
+        context = Context(reactivate)
+        resources = parsing.parse(source, context)
+        if not (dry_run or versions.was_applied()):
+            # Hashing is slow, so it comes before any bucket is locked.
+            context.keys.record(source.path.name, declared_secrets(resources))
         report = _Run(source, Report(dry_run)).apply_all(resources)
         if dry_run:
             transaction.set_rollback(True)

@@ -57,9 +57,10 @@ def create_missing(current: Config) -> list[str]:
                 _create(current, name, policy)
         except StoreError as error:
             message = f"The default bucket {name} was not created: {error.message}"
-            if error.status < 500:
+            # A cell must start while its directory is down, and to learn of other cells' buckets.
+            if error.status < 500 and directory.joined() is None:
                 raise CommandError(message) from None
-            warnings.append(message)  # a cell must start while its directory is down
+            warnings.append(message)
             continue
         if owners.get(name, tenant) != tenant:
             warnings.append(f"The default bucket {name} belongs to the tenant {owners[name]}.")

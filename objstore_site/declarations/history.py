@@ -19,15 +19,18 @@ def lock() -> None:
     statements.one("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", _ACTION)
 
 
+def slow_digest(text: str, salt: str) -> str:
+    """Slow, because a secret may be all of the text that a reader of the log does not know."""
+    return hashlib.scrypt(text.encode(), salt=salt.encode(), n=1 << 13, r=8, p=1).hex()[:32]
+
+
 class History:
     """One version of a file, including its secrets, among the earlier ones."""
 
     def __init__(self, source: Source) -> None:
         self._name = source.path.name
         self._entries = Audit.objects.filter(action=_ACTION, subject=self._name).order_by("id")
-        content = json.dumps(source.content, sort_keys=True).encode()
-        # A slow hash, because the secrets may be all that a reader of the log does not know.
-        self.digest = hashlib.scrypt(content, salt=_ACTION.encode(), n=1 << 13, r=8, p=1).hex()[:32]
+        self.digest = slow_digest(json.dumps(source.content, sort_keys=True), _ACTION)
 
     def latest_digest(self) -> str | None:
         """That of the version which was applied last."""

@@ -10,6 +10,7 @@ from objstore_api.rest.local_operator import LocalOperator
 from objstore_api.rest.serializers import Shape, validated
 from objstore_features.namespace import membership
 from objstore_site.declarations.history import ACTOR
+from objstore_site.declarations.key_history import KeyHistory
 from objstore_site.declarations.references import SECRET_FIELDS
 from objstore_site.declarations.source import Json, Location
 
@@ -25,6 +26,7 @@ class Context:
     reactivate: bool = False
     api: LocalOperator = field(default_factory=lambda: LocalOperator(ACTOR))
     here: membership.Membership | None = field(default_factory=membership.load)
+    keys: KeyHistory = field(default_factory=KeyHistory)
 
 
 @dataclass

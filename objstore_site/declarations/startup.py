@@ -52,8 +52,14 @@ def _is_outdated(versions: history.History, own: Path) -> bool:
 
 
 def _apply(source: Source, versions: history.History) -> list[str]:
+    is_repeat = versions.latest_digest() == versions.digest
     # By name: most starts need none of the REST resources that it imports.
     report = import_module("objstore_site.declarations.applying").apply(source, versions)
     if not (report.skipped or versions.is_in_effect()):
         versions.record(complete=True)  # spares the next start the comparison
-    return list(report.skipped)
+    warnings = list(report.skipped)
+    if is_repeat and report.changes:
+        # This may undo what an operator did, such as adding a Deny or deleting a role.
+        names = ", ".join(change["resource"] for change in report.changes)
+        warnings.append(f"These differed from {source.path} and now follow it: {names}.")
+    return warnings

@@ -73,7 +73,9 @@ class Key(Resource):
 
     def _create(self) -> Json:
         # A key that is deleted with its user leaves only the entry of its creation.
-        if self._last_actor("key.create", "key.delete") is not None and not self.context.reactivate:
+        has_entries = self._last_actor("key.create", "key.delete") is not None
+        has_existed = has_entries or self.context.keys.was_declared(self.name)
+        if has_existed and not self.context.reactivate:
             raise Skipped("The key was deleted. `objstore apply --reactivate` creates it again.")
         if "secret_key" not in self.wanted:
             raise InvalidArgument("A new key needs a secret_key.")
@@ -87,7 +89,12 @@ class Key(Resource):
     def _keep_revocations(self, current: Json, changes: Json) -> None:
         if changes.get("enabled"):
             self.withhold(changes, "enabled", "The key stays disabled.")
-        if "secret_key" in changes and self._last_actor("key.replace_secret") not in (None, ACTOR):
+        if "secret_key" in changes and (
+            self._last_actor("key.replace_secret") not in (None, ACTOR)
+            or self.context.keys.was_replaced(
+                self.name, changes["secret_key"], current["secret_key"]
+            )
+        ):
             self.withhold(changes, "secret_key", "The key keeps the secret that replaced this one.")
         old = current["expires_at"]
         new = changes.get("expires_at", old)
@@ -97,3 +104,9 @@ class Key(Resource):
     def _last_actor(self, *actions: str) -> str | None:
         entries = Audit.objects.filter(subject=self.name, action__in=actions).order_by("id")
         return entries.values_list("actor", flat=True).last()
+
+
+def declared_secrets(resources: Iterable[Resource]) -> dict[str, str]:
+    """The secret of each key among them that has one, by key id."""
+    keys = (one for one in resources if isinstance(one, Key) and "secret_key" in one.wanted)
+    return {key.name: key.wanted["secret_key"] for key in keys}

@@ -162,6 +162,30 @@ def test_a_changed_file_replaces_a_secret_and_takes_permissions_away(site, apply
     assert status(site, name, "GET", "/", secret) == 403
 
 
+def test_an_earlier_file_does_not_bring_back_a_replaced_secret(site, apply, name):
+    rotated = KEY.replace("key-secret", "second-secret")
+    apply(KEY)
+    apply(rotated)
+    for text in (KEY, f"{KEY}x-edit: 1", f"{KEY}x-edit: 2"):
+        with pytest.raises(CommandError, match="skipped"):
+            apply(text)
+    assert status(site, name, "GET", "/") == 403
+
+    apply(KEY, "--reactivate")
+    assert status(site, name, "GET", "/") == 200
+    apply(rotated)
+    assert status(site, name, "GET", "/") == 403
+
+
+def test_a_key_that_a_former_directory_deleted_stays_deleted(api, apply, name):
+    # Like the directory's changes in another cell, these leave no audit entries.
+    credentials.add_key(accounts.find_user(api.tenant.name), key_id=name, secret="key-secret")
+    apply(text := "keys: {NAME: {user: root, secret_key: key-secret}}")
+    credentials.find_key(name).delete()
+    with pytest.raises(CommandError, match="skipped"):
+        apply(text)
+
+
 REVOCATIONS = {
     "disabled": lambda api, key: credentials.disable(key.id),
     "deleted": lambda api, key: credentials.delete(key.id),

@@ -1,9 +1,13 @@
 """Buckets that a start creates from Bitnami's syntax."""
 
+from unittest.mock import Mock
+
 import pytest
 from django.core.management.base import CommandError
 
+from buckets import directory
 from objstore_core.base.config import config, override
+from objstore_core.base.errors import BucketAlreadyOwnedByYou
 from objstore_site.declarations import default_buckets
 from tests.support.raw_asgi import plain
 
@@ -36,6 +40,12 @@ def test_an_existing_bucket_is_not_opened(api, other, bucket):
     assert "keeps its permissions" in start(api, f"{bucket}:public")[0]
     assert "belongs to the tenant" in start(other, f"{bucket}:public")[0]
     assert api.site.send_s3(plain("GET", f"/{bucket}")).status == 403
+
+
+def test_a_cell_starts_although_another_created_the_bucket_while_it_was_down(api, monkeypatch):
+    namespace = Mock(bucket_created=Mock(side_effect=BucketAlreadyOwnedByYou()))
+    monkeypatch.setattr(directory, "joined", lambda: namespace)
+    assert "was not created" in start(api, "elsewhere")[0]
 
 
 @pytest.mark.parametrize("entry", ["Bad_Name", "photos:everyone"])

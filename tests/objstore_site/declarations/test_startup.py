@@ -44,7 +44,7 @@ def test_hosts_that_start_together_apply_it_once(api, name, start):
 def test_a_start_restores_what_was_changed_since(api, name, start):
     start("a", OLD)
     api.delete(f"buckets/{name}", expect=204)
-    start("a", OLD)
+    assert f"now follow it: bucket {name}," in start("a", OLD)
     assert version(api) == "old"
 
 
