@@ -31,6 +31,7 @@ _START_TIMEOUT_S = 900
 _STOP_TIMEOUT_S = 120
 _NOT_INHERITED = (
     "OBJSTORE_", "DATABASE_URL", "REDIS_URL", "DJANGO_", "CELERY_", "PG", "COV_CORE_",
+    "BROKER_URL", "RESULT_BACKEND", "LOADER", "CONFIG_MODULE", "PROMETHEUS_", "prometheus_",
 )  # fmt: skip
 _PORTS = ("s3.port", "console.port", "metrics.port", "nodes.port")
 _DEFAULTS = {"s3.workers": 1, "nodes.reserve_bytes": "16MiB", "nodes.reserve_fraction": 0}

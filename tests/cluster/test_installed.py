@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 import psycopg
@@ -254,6 +255,16 @@ def test_the_manuals_pytest_example_gets_a_store_and_leaves_nothing(installed, t
     home = Path((tmp_path / "home").read_text())
     assert not home.parent.exists()
     assert not processes.of_home(home)
+
+
+def test_a_temporary_store_does_not_get_the_applications_broker(monkeypatch):
+    monkeypatch.setenv("BROKER_URL", "memory://")
+    with temporary_store() as store:
+        pids = processes.of_home(store.home)
+        assert pids
+        for pid in pids:
+            with suppress(OSError):
+                assert b"memory://" not in Path(f"/proc/{pid}/environ").read_bytes()
 
 
 def test_a_temporary_store_names_a_wrong_setting():
