@@ -5,6 +5,8 @@ import re
 import pytest
 
 from objstore_core.base.config import settings
+from objstore_core.base.settings.sources import PREFIXED
+from objstore_core.base.settings.unprefixed import PASS_PREFIX
 from objstore_site.command_line import tree
 from tests.support.repository import REPOSITORY
 
@@ -55,12 +57,12 @@ def test_commands_and_their_flags_exist(commands):
 
 
 def test_variables_exist():
-    known = {"OBJSTORE_CONFIG", *(setting.env for setting in settings())}
+    known = {"OBJSTORE_CONFIG", *PREFIXED, *(setting.env for setting in settings())}
     named = {
         name for page in PAGES for name in re.findall(r"OBJSTORE_\w*[A-Z0-9]\b", page.read_text())
     }
 
-    assert named - known == set()
+    assert {name for name in named - known if not name.startswith(PASS_PREFIX)} == set()
 
 
 def test_make_targets_exist():

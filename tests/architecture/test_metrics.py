@@ -13,9 +13,10 @@ from tests.support.repository import REPOSITORY, modules
 
 MONITORING = REPOSITORY / "docs" / "monitoring.md"
 RULES = REPOSITORY / "deploy" / "prometheus" / "objstore.rules.yml"
-# Module names that look alike are not meant.
+# Module and fixture names that look alike are not meant.
 NAME = re.compile(
-    r"\b(?:s3|objstore)_(?!(?:site|api|features|core|aliases|backup|compatibility|recovered)\b)[a-z0-9_]+\b"
+    r"\b(?:s3|objstore)_(?!(?:site|api|features|core|aliases|backup|compatibility|recovered"
+    r"|pytest|server|bucket|settings)\b)[a-z0-9_]+\b"
 )
 ROW = re.compile(r"^\| `(\w+)` \| (\w+) \| (.*?) \| (.*) \|$", re.MULTILINE)
 
