@@ -73,8 +73,14 @@ def cancel_move(name: str, actor: str) -> None:
 
 def set_standby(name: str, cell: str | None, actor: str, ignore_ties: bool = False) -> None:
     """None removes the standby and its copy."""
-    here, bucket = _at_home(name)
-    present = mirrors.standby_of(bucket.id)
+    change_standby(*_at_home(name), cell, actor, ignore_ties)
+
+
+def change_standby(
+    here: Membership, bucket: Bucket, cell: str | None, actor: str, ignore_ties: bool = False
+) -> None:
+    """`set_standby` for a bucket of this cell, which the directory may not know yet."""
+    name, present = bucket.name, mirrors.standby_of(bucket.id)
     if (present and present.cell) == cell:
         if present is not None and ignore_ties:
             Mirror.objects.filter(pk=present.pk).update(ignores_ties=True)

@@ -29,6 +29,8 @@ log = logging.getLogger("objstore_namespace.directory.claims")
 def bucket_created(bucket: Bucket) -> None:
     bucket.refresh_from_db()
     here = claim(bucket)
+    if mirrors.standby_of(bucket.id):  # declared with the bucket
+        return
     if standby := placement.standby_for(here, dict(statements.rows(placement.FILLS))):
         bucket.versioning = ENABLED
         bucket.save(update_fields=["versioning"])

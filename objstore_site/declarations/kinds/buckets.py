@@ -15,12 +15,14 @@ from objstore_core.base.names import check_bucket_name
 from objstore_core.tenants import accounts
 from objstore_site.declarations.history import ACTOR
 from objstore_site.declarations.kinds.bucket_settings import SETTINGS
+from objstore_site.declarations.kinds.standbys import Standby
 from objstore_site.declarations.resource import Resource, Skipped
 from objstore_site.declarations.source import Json
 
 
 class BucketEntry(Shape):
     cell = serializers.CharField(required=False, help_text="The only cell that may create it.")
+    standby = serializers.CharField(required=False, help_text="The cell that keeps a copy.")
 
     def get_fields(self) -> Json:
         return super().get_fields() | {one.section: one.entry_field() for one in SETTINGS}
@@ -38,9 +40,8 @@ class Bucket(Resource):
         check_bucket_name(self.name)
         checked = validated(self.shape, given)
         # The REST resources validate again, and take what the file says rather than parsed rules.
-        self.wanted = given | {
-            name: checked[name] for name in ("cell", "versioning", "object_lock") if name in given
-        }
+        parsed = ("cell", "standby", "versioning", "object_lock")
+        self.wanted = given | {name: checked[name] for name in parsed if name in given}
         if self.wanted.get("object_lock", {}).get("enabled"):
             self.wanted.setdefault("versioning", {"enabled": True})
 
@@ -49,6 +50,9 @@ class Bucket(Resource):
             if kind.section in self.wanted:
                 location, wanted = (*self.location, kind.section), self.wanted[kind.section]
                 yield kind(self.context, self.tenant, self.name, location, wanted)
+        if cell := self.wanted.get("standby"):
+            location = (*self.location, "standby")
+            yield Standby(self.context, self.tenant, self.name, location, {"standby": cell})
 
     def read(self) -> Json | None:
         own = directory.at_home().filter(name=self.name).first()
@@ -80,4 +84,5 @@ class Bucket(Resource):
 
     def export(self) -> Json:
         settings = (kind(self.context, self.tenant, self.name) for kind in SETTINGS)
-        return {one.section: value for one in settings if (value := one.export())}
+        standby = Standby(self.context, self.tenant, self.name).export()
+        return {one.section: value for one in settings if (value := one.export())} | standby

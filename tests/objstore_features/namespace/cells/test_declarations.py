@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from tests.support.cells import wait_for_standby
+
 pytestmark = pytest.mark.cluster
 
 FILE = """
@@ -11,7 +13,7 @@ keys:
   declared-key: {user: root, secret_key: declared-secret}
 buckets:
   declared-east: {cell: east, tags: {home: east}}
-  declared-west: {tags: {home: west}}
+  declared-west: {tags: {home: west}, versioning: true, standby: east}
 """
 
 
@@ -28,6 +30,8 @@ def test_each_cell_applies_its_part_of_one_file_and_names_the_rest(east, west, t
     key, bucket = skipped(west)
     assert "Only the directory cell east" in key
     assert "The cell east creates" in bucket
+    wait_for_standby("declared-west", west, east)
+    assert "standby: east" in west.store.manage("export")
     (bucket,) = skipped(east)
     assert "is in the cell west" in bucket
 
