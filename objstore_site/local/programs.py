@@ -80,7 +80,8 @@ def postgresql(major: int | None) -> Path:
     found = _machines_postgresql()
     if found and (major is None or major in found):
         return found[major or max(found)]
-    if major and major > POSTGRESQL:
+    # Another host may have created the cluster or the backup with its machine's version.
+    if major and major != POSTGRESQL and major >= RECENT_POSTGRESQL:
         try:
             _link_postgresql(major, _fetch_postgresql(major))
             return _postgresql_link(major).resolve() / "bin"

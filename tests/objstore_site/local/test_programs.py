@@ -122,3 +122,15 @@ def test_the_machines_servers_save_the_download(
 
     assert not programs.needs_download()
     assert (programs.postgresql(None), programs.redis_server()) == (postgresql, redis)
+
+
+def test_the_version_of_another_hosts_database_is_fetched(
+    alone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fetch(directory: Path, packages: list[str]) -> str:
+        _has(directory / "bin", packages[0].split()[1].replace("*", "18"))
+        return ""
+
+    monkeypatch.setattr(programs, "fetch", fetch)
+
+    assert programs.version_text(programs.postgresql(15) / "postgres") == "15.18"
