@@ -119,6 +119,7 @@ nav:
           - formats/journal.md
           - formats/encryption.md
           - formats/keys.md
+          - formats/server-home.md
           - formats/backup.md
           - formats/remote-tier.md
           - formats/swift.md

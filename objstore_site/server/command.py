@@ -96,7 +96,9 @@ def configure(
     _report_defaults(terminal, arguments, drives)
     if enter_volume is not None:
         enter_volume(home, drives)
-    volume.prepare(Home(home), buckets, is_filtered=is_filtered)
+    # Drives without their home are no new store: with its keys back, it may need DATABASE_URL.
+    is_home_lost = directories.any_formatted(drives) and not config().nodes.key_file.exists()
+    volume.prepare(Home(home), buckets, is_filtered=is_filtered and not is_home_lost)
     return drives
 
 
@@ -220,8 +222,12 @@ def _has_no_files(directory: Path) -> bool:
     """Helm charts name a directory for certificates even when TLS is off."""
     try:
         return set(os.listdir(directory)) <= {"CAs", "lost+found"}
-    except OSError as error:
-        return isinstance(error, FileNotFoundError)
+    except FileNotFoundError:  # a broken link means that certificates were expected
+        return not any(
+            path.is_symlink() and not path.exists() for path in (directory, *directory.parents)
+        )
+    except OSError:
+        return False
 
 
 def _default_certificates() -> Path | None:

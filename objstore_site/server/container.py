@@ -20,7 +20,6 @@ from objstore_core.base.settings.values import path_text
 from objstore_site import cli
 from objstore_site.local import temporary
 from objstore_site.local.complaint import Complaint
-from objstore_site.local.privileges import Account
 from objstore_site.server import container_user
 from objstore_site.server.container_user import IMAGE_HOME
 
@@ -37,6 +36,9 @@ def main() -> int:
     """Run the program, and not as root."""
     program, *arguments = sys.argv[1:]
     temporary.provide()
+    # Before anything expands `~`: certificates and data may be in the home of the image's user.
+    if environment().get("HOME") == "/root":
+        change_environment({"HOME": str(IMAGE_HOME)})
     is_ours = program in ("minio", "objstore")
     if is_ours and "server" in (arguments if program == "minio" else read_flags(arguments)[1][:1]):
         arguments.remove("server")
@@ -49,7 +51,7 @@ def main() -> int:
         account = container_user.account_for(home)
         if home == IMAGE_HOME or arguments[:1] == ["run"]:
             container_user.hand_over(home, [], account)
-        _become(account)
+        container_user.become(account)
     if not is_ours:
         os.execvp(program, [program, *arguments])
     sys.argv[:] = ["objstore", *arguments]
@@ -66,7 +68,7 @@ def _enter_volume(home: Path, drives: Sequence[Path]) -> None:
     mounted = {name: path.read_bytes() for name, path in paths.items() if path.is_file()}
     account = container_user.account_for(home)
     container_user.hand_over(home, drives, account)
-    _become(account)
+    container_user.become(account)
     for name, content in mounted.items():
         if not os.access(paths[name], os.R_OK):
             _use_copy(name, paths[name], content)
@@ -78,12 +80,6 @@ def _use_copy(variable: str, original: Path, content: bytes) -> None:
     copy.write_bytes(content)
     change_environment({variable: str(copy)})
     sys.stderr.write(f"objstore: Only root can read {original}, so a change needs a restart.\n")
-
-
-def _become(account: Account) -> None:
-    container_user.become(account)
-    if environment().get("HOME") == "/root":
-        change_environment({"HOME": str(IMAGE_HOME)})
 
 
 def _follow_server() -> None:

@@ -79,6 +79,11 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
     return home or next(iter(homes), first / _HOME), [one / _DRIVE for one in directories]
 
 
+def any_formatted(drives: Sequence[Path]) -> bool:
+    """Whether a store has used one of the drives."""
+    return any(os.path.exists(drive / _DRIVE_IDENTITY) for drive in drives)
+
+
 def _require_unused(directory: Path) -> None:
     try:
         names = os.listdir(directory)

@@ -1,6 +1,7 @@
 """A real `objstore server` in an environment that was not made for it, started twice."""
 
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -36,7 +37,8 @@ def store():
     with tempfile.TemporaryDirectory(prefix="objstore-test-") as parent:
         os.chmod(parent, 0o755)
         store = LocalStore(Path(parent, "a,b 'c\" $home %41 {é}[*]?#\\\n;x "), SMALL | VARIABLES)
-        store.run_command = [sys.executable, "manage.py", "server", "--compat", str(store.home)]
+        server = [sys.executable, "manage.py", "server", "--compat", str(store.home)]
+        store.run_command = ["nohup", *server]
         yield store
         store.stop()
 
@@ -46,10 +48,12 @@ def test_it_starts_among_foreign_variables_and_files_and_after_a_chmod(store):
     (store.home / ".DS_Store").touch()
     store.start()
     s3 = client_for(store.access.endpoint, *KEY)
+    os.killpg(int((store.home / "run/runner.lock").read_text()), signal.SIGHUP)
     s3.put_object(Bucket="logs", Key="a", Body=b"kept")
     store.wait_for_console()
     wait_for(lambda: any(store.home.glob(f"drives/*/*/{JOURNAL}/*")), "a job", tail=store.log_tail)
     assert "logs" in store.manage("bucket", "list")
+    assert store.is_ready(), "under nohup, a hangup must not stop it"
     assert store.interrupt() == 0
 
     subprocess.run(["chmod", "-R", "777", store.home], check=True)

@@ -1,9 +1,11 @@
 """`objstore server` among other programs' variables, files and ports."""
 
 import os
+import shutil
 import socket
 import subprocess
 from contextlib import ExitStack
+from pathlib import Path
 from unittest.mock import patch
 
 import psycopg
@@ -12,8 +14,10 @@ import pytest
 from objstore_core.base.config import Config, config, override
 from objstore_site.local import ballast, ports
 from objstore_site.local.complaint import Complaint
+from objstore_site.local.home import Home
 from objstore_site.local.terminal import Terminal
-from objstore_site.server import command, flags, free_ports, record, shared_environment
+from objstore_site.management.commands import rebuild
+from objstore_site.server import command, container, flags, free_ports, record, shared_environment
 from storage_nodes.cluster.registration import register_node
 from tests.support.local_store import free_ports as unused_ports
 
@@ -82,12 +86,38 @@ def test_other_commands_ignore_them_only_on_such_a_home(start, tmp_path, home, e
         assert os.environ.get("DATABASE_URL") == expected
 
 
+def test_the_first_version_of_the_marker_is_read(start, data):
+    make(data, "keys/node.key")
+    shutil.copy(Path(__file__).parents[1] / "golden/objstore-server-1.json", data / record.FILE)
+    found = start(**FOREIGN)
+    assert (found.database.url, found.cluster.default_buckets) == ("", "logs,photos")
+
+
+def test_a_recovery_passes_the_embedded_database_to_its_child(start, data, capfd):
+    start()
+    with (
+        patch.dict(os.environ, OBJSTORE_HOME=str(data), clear=True),
+        patch("sys.argv", ["objstore", "diffsettings"]),  # in the image, the first is not a file
+        patch.object(rebuild.LocalServers, "of") as servers,
+    ):
+        servers().addresses().database_url = "postgresql:///recovered?host=/nonexistent"
+        rebuild.run_beside_own_database(Home(data))
+    assert "recovered" in capfd.readouterr().out
+
+
 @pytest.mark.parametrize("sign", ["keys/node.key", "credentials.json"])
 def test_an_earlier_store_keeps_its_external_database(start, data, sign):
     make(data, "run/runner.lock", sign)
     assert start(**FOREIGN).database.url == URL
     assert os.environ["PGPORT"] == "6543"
     assert not (data / record.FILE).exists()
+
+
+def test_a_start_without_the_keys_does_not_detach_drives_from_their_database(start, data, tmp_path):
+    make(data, "objstore-drive/objstore.json")
+    start("--home", str(tmp_path / "home"), **FOREIGN)
+    make(tmp_path, "home/keys/node.key")
+    assert start("--home", str(tmp_path / "home"), **FOREIGN).database.url == URL
 
 
 def test_an_earlier_embedded_database_yields_only_to_a_stores(database, start, data, tmp_path):
@@ -186,6 +216,24 @@ def test_only_a_directory_without_files_turns_tls_off(start, tmp_path, capsys):
     make(tmp_path, "certs/tls.crt")
     with pytest.raises(Complaint, match="TLS needs"):
         start("-C", str(tmp_path))
+
+
+def test_a_broken_link_to_the_certificates_does_not_turn_tls_off(start, tmp_path):
+    (tmp_path / "certs").symlink_to("unmounted")
+    with pytest.raises(Complaint, match="TLS needs"):
+        start("-S", str(tmp_path / "certs"))
+
+
+def test_the_image_finds_its_users_certificate_when_root_starts_it(start, data, tmp_path):
+    make(tmp_path, "user/.minio/certs/public.crt", "user/.minio/certs/private.key")
+    with (
+        patch.dict(os.environ, HOME="/root", clear=True),
+        patch("sys.argv", ["container", "minio", "server", str(data)]),
+        patch.multiple(container, IMAGE_HOME=tmp_path / "user", _enter_volume=None),
+        patch.object(command.local, "main", return_value=0),
+    ):
+        assert container.main() == 0
+    assert config().tls.cert_file == tmp_path / "user/.minio/certs/public.crt"
 
 
 def test_config_takes_minios_file_and_ours(start, tmp_path):

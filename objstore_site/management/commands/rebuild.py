@@ -19,6 +19,7 @@ from django.core.management.base import CommandError, CommandParser
 
 from objstore_core.base.config import config, environment
 from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.isolation import python_command
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_features.events.recovery import restore_queue
@@ -118,8 +119,9 @@ def run_beside_own_database(home: Home) -> None:
     servers.redis = None
     servers.start()
     try:
+        # Not through `cli`, which may take this DATABASE_URL for an application's.
         done = subprocess.run(
-            [sys.executable, *sys.argv],
+            [*python_command("objstore_site.manage"), *sys.argv[1:]],
             env=environment({"DATABASE_URL": servers.addresses().database_url}),
             check=False,
         )
