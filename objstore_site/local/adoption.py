@@ -12,6 +12,8 @@ import signal
 import socket
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from objstore_site.local import privileges
@@ -81,6 +83,19 @@ def leave_parent(channel: socket.socket) -> None:
         if not (runner := channel.recv(_PID_BYTES)):
             os._exit(1)
     privileges.dying_with(int(runner), signal.SIGTERM)()
+
+
+@contextmanager
+def reaping_orphan() -> Iterator[None]:
+    """Process 1 of a container inherits orphans. Reap a dead child that the block leaves."""
+    dead = None
+    if os.getpid() == 1:
+        with suppress(ChildProcessError):
+            dead = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    yield
+    if dead is not None:
+        with suppress(ChildProcessError):
+            os.waitpid(dead.si_pid, os.WNOHANG)
 
 
 def _set_subreaper(is_on: bool) -> None:

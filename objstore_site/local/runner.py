@@ -27,7 +27,7 @@ from objstore_core.base.config import config as current_config
 from objstore_core.base.namespace import ISOLATED, JOINED_FILE
 from objstore_core.base.tls import server_context
 from objstore_site.hosts import membership, remembered
-from objstore_site.local import credentials, marks
+from objstore_site.local import adoption, credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint, RestartNeeded
 from objstore_site.local.drives import remembered_drives, validate_drives
@@ -295,7 +295,8 @@ class Runner:
     def _supervise(self) -> None:
         while not self._stops:
             self._open_cell_port()
-            self._restart_the_dead()
+            with adoption.reaping_orphan():
+                self._restart_the_dead()
             for child in self.children:
                 child.shorten_log()
                 for pid in child.lost_workers():

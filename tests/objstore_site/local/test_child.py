@@ -242,3 +242,23 @@ def test_the_console_is_loaded_on_request_and_exit_handlers_still_run(tmp_path):
         server.end()
 
     assert output.read_text().split() == ["False", "True"]
+
+
+def test_as_process_one_it_reaps_only_children_that_nobody_waits_for(tmp_path):
+    code = """if True:
+        import os, subprocess
+        from objstore_site.local.adoption import reaping_orphan
+        own, orphan = [subprocess.Popen(["sh", "-c", "exit 3"]) for _ in range(2)]
+        for one in (own, orphan):
+            os.waitid(os.P_PID, one.pid, os.WEXITED | os.WNOWAIT)
+        os.getpid = lambda: 1
+        for _ in range(3):
+            with reaping_orphan():
+                own.poll()
+        print(own.returncode, os.path.exists(f"/proc/{orphan.pid}"))
+    """
+    interpreter = Interpreter(environment=os.environ, directory=REPOSITORY)
+
+    interpreter.start(["tests.support.run_code", code], tmp_path / "log").wait()
+
+    assert (tmp_path / "log").read_text() == "3 False\n"
