@@ -55,6 +55,8 @@ $$;
 -- extent the fields of storage_nodes.located.Located, the last being the indexes of shards amiss.
 -- An object of very many extents or parts would hold up everybody's questions: of extents the first 65 are
 -- told, `parts` is then []. Who needs the rest asks for it elsewhere (find_rest).
+-- JSON is concatenated, because json_build_array and jsonb_build_object look up the type of each argument
+-- for each row. concat_ws skips NULL, so a nullable column needs its coalesce.
 -- The two functions differ in `the_version`, a query of at most one row of `version` for the question q.
 CREATE OR REPLACE FUNCTION make_find(the_name text, the_version text) RETURNS void LANGUAGE plpgsql AS $make$
 BEGIN
@@ -74,21 +76,30 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
            CASE WHEN v.acl IS NULL AND v.owner_id IS NULL AND v.lock_mode IS NULL AND v.tiering IS NULL
                      AND NOT v.lock_hold AND v.replication IS NULL AND v.encryption IS NULL
                      AND v.hold_changed_at IS NULL THEN NULL
-           ELSE jsonb_build_object(
-               'acl', v.acl, 'owner_id', v.owner_id, 'lock_mode', v.lock_mode,
-               'lock_until', v.lock_until, 'lock_hold', v.lock_hold, 'tiering', v.tiering,
-               'replication', v.replication, 'encryption', v.encryption,
-               'hold_changed_at', v.hold_changed_at)::text END,
-           CASE WHEN v.size > 0 THEN nullif(array_to_json(ARRAY(
-               SELECT json_build_array(
-                   s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
-                   e."offset", e.record_size, e.skip, e.length, s.confirmed,
-                   nullif(ARRAY(SELECT x.index FROM segment_shard x
-                                WHERE x.segment_id = s.id AND x.epoch = s.epoch
-                                      AND x.state <> 'moving'), '{}'))
+           ELSE concat(
+               '{"acl":', coalesce(to_json(v.acl), 'null'),
+               ',"owner_id":', coalesce(to_json(v.owner_id), 'null'),
+               ',"lock_mode":', coalesce(to_json(v.lock_mode), 'null'),
+               ',"lock_until":', coalesce(to_json(v.lock_until), 'null'),
+               ',"lock_hold":', v.lock_hold::text,
+               ',"tiering":', coalesce(v.tiering::text, 'null'),
+               ',"replication":', coalesce(to_json(v.replication), 'null'),
+               ',"encryption":', coalesce(v.encryption::text, 'null'),
+               ',"hold_changed_at":', coalesce(to_json(v.hold_changed_at), 'null'), '}') END,
+           CASE WHEN v.size > 0 THEN '[[' || nullif(array_to_string(ARRAY(
+               SELECT concat_ws(', ',
+                   concat('"', s.id, '", "', s.layout, '", "', s.state, '"'), s.epoch,
+                   '[' || array_to_string(s.drives, ',', 'null') || ']', s.size,
+                   coalesce(s.cell_size::text, 'null'), to_json(s.storage_policy),
+                   e."offset", coalesce(e.record_size::text, 'null'), e.skip, e.length,
+                   coalesce('[' || array_to_string(s.confirmed, ',', 'null') || ']', 'null'),
+                   coalesce(array_to_json(nullif(ARRAY(
+                       SELECT x.index FROM segment_shard x
+                       WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
+                   ), '{}')), 'null'))
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
-           ))::text, '[]') END
+           ), '],['), '') || ']]' END
     FROM ROWS FROM (json_to_recordset(asked) AS (a text, b text, k json, v json))
         WITH ORDINALITY AS w (access_key, bucket, keys, versions, place)
     LEFT JOIN LATERAL caller_revisions(w.access_key) c ON true
