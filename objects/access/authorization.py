@@ -13,7 +13,7 @@ from time import monotonic
 
 from buckets.configuration.acl import Acl
 from objects.access import grantee_emails
-from objects.access.evaluator import allows_everything, evaluate
+from objects.access.evaluator import allows_everything, always_allows, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest
@@ -183,6 +183,8 @@ def check_operation(
     """Raise unless all that the operation needs is allowed now."""
     if allows_everything(found):
         return
+    if key is not None and _is_always_allowed(operation, key, parameters, found):
+        return
     request = request_for(found, who, operation, key, parameters)
     if operation is _CREATE_BUCKET:
         found = Found(found.question, found.caller, None, None, {})
@@ -191,6 +193,19 @@ def check_operation(
             request.action = (parameters.version_id and need.versioned) or need.action
             request.is_creating = need.is_creating
             enforce(found, request)
+
+
+def _is_always_allowed(
+    operation: Operation, key: str, parameters: Parameters, found: Found
+) -> bool:
+    if found.bucket is None:
+        return False
+    for need in operation.needs:
+        if need.when is None or need.when(parameters, found):
+            action = (parameters.version_id and need.versioned) or need.action
+            if not always_allows(found, action, key):
+                return False
+    return True
 
 
 def request_for(
@@ -286,10 +301,12 @@ def check_now_and_at_commit(found: Found, check: Check) -> None:
     """Run a check, and again with fresh findings if they change before the commit."""
     check(found)
     earlier = found.check
-    if type(earlier) is _Checks:
+    if earlier is None:
+        found.check = check
+    elif type(earlier) is _Checks:
         earlier.append(check)
     else:
-        found.check = _Checks((check,) if earlier is None else (earlier, check))
+        found.check = _Checks((earlier, check))
 
 
 class _Checks(list[Check]):

@@ -13,6 +13,7 @@ from objects.access.ownership import foreign_owner
 from objects.access.request import AccessRequest
 from objects.access.segment_containers import inherited_denial
 from objects.metadata.found import Found
+from objstore_core.tenants.policy.parser import ARN_PREFIX
 from objstore_core.tenants.policy.statements import EVERYONE, NOT_ALLOWED, Decision, Policy
 from objstore_core.tenants.principal import SYSTEM, Caller
 
@@ -86,14 +87,28 @@ def evaluate(request: AccessRequest) -> Decision:
 
 def allows_everything(found: Found) -> bool:
     """Whether `evaluate` would allow any action on what was found, so that none needs asking."""
+    return found.caller is not None and found.caller.is_unrestricted and _is_left_to_caller(found)
+
+
+def always_allows(found: Found, action: str, key: str) -> bool:
+    """True only if `evaluate` allows this on an object, whatever the condition keys' values."""
+    caller, bucket = found.caller, found.bucket
+    if caller is None or bucket is None or bucket.manifest_bucket is not None:
+        return False
+    return (
+        caller.has_full_policy
+        and _is_left_to_caller(found)
+        and caller.policy.always_allows(action, f"{ARN_PREFIX}{bucket.name}/{key}")
+    )
+
+
+def _is_left_to_caller(found: Found) -> bool:
+    """The caller's tenant owns what was found, and the bucket denies it nothing."""
     caller, bucket, version = found.caller, found.bucket, found.version
     if caller is None or bucket is None or bucket.plan.restricts_root:
         return False
-    return (
-        caller.is_unrestricted
-        and caller.tenant_id == bucket.tenant_id
-        and (version is None or not version.extra.get("owner_id"))
-    )
+    is_member = caller.tenant_id.int == bucket.tenant_id.int
+    return is_member and (version is None or not version.extra.get("owner_id"))
 
 
 def _is_operators_setting(request: AccessRequest) -> bool:

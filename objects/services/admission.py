@@ -67,7 +67,7 @@ def _gains_nothing_from_screening(found: Found) -> bool:
     caller, bucket = found.caller, found.bucket
     if caller is None or bucket is None:
         return False
-    return bucket.rate_limit is None and caller.tenant_id == bucket.tenant_id
+    return bucket.rate_limit is None and caller.tenant_id.int == bucket.tenant_id.int
 
 
 async def refuse_early(store: Store, who: Requester, operation: str, bucket: str) -> None:

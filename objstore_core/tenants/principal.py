@@ -55,6 +55,7 @@ class Caller:
         "display_name",
         "enabled",
         "expires_at",
+        "has_full_policy",
         "has_root_user",
         "iam_policy",
         "is_root",
@@ -125,6 +126,8 @@ class Caller:
         self.key_policy = key_policy
         # The root, with a credential that nothing limits.
         self.is_unrestricted = self.is_root and enabled and not (suspended or scope or session)
+        # The credential may do all that `policy` allows.
+        self.has_full_policy = enabled and not (suspended or scope or self.limits)
         # For a role's session, `user_id` and `user_name` are those of the role.
         kind = "role" if self.is_role else "user"
         self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else kind + path + user_name)

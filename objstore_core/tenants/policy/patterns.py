@@ -51,10 +51,11 @@ class Patterns:
                 self._templates.append(text)
             else:
                 fixed.append(_regex(self._atoms(text)))
-        self._fixed = re.compile("|".join(fixed) if fixed else "(?!)", self._flags)
+        # Matches by the strings that have no variable.
+        self.fixed = re.compile("|".join(fixed) if fixed else "(?!)", self._flags)
 
     def matches(self, value: str, context: Context = no_context) -> bool:
-        if self._fixed.fullmatch(value):
+        if self.fixed.fullmatch(value):
             return True
         for template in self._templates:
             if re.fullmatch(self._expand(template, context), value, self._flags):

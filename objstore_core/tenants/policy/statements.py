@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -76,6 +77,7 @@ class Policy:
     def __init__(self, statements: Sequence[Statement]) -> None:
         self._statements = sorted(statements, key=lambda one: one.decision.allowed)
         self._by_action: dict[str, list[Statement]] = {}
+        self._grants: dict[str, list[re.Pattern[str]]] = {}
         self.has_conditions = any(one.conditions for one in statements)
         self.is_public = any(
             one.decision.allowed
@@ -96,6 +98,28 @@ class Policy:
             if statement.applies(resource, context, names):
                 return statement.decision
         return NOT_ALLOWED
+
+    def always_allows(self, action: str, resource: str) -> bool:
+        """True only if `decide` allows this in every context. False decides nothing."""
+        grants = self._grants.get(action)
+        if grants is None:
+            grants = self._unconditional_grants(action)
+            if action in ACTIONS:
+                self._grants[action] = grants
+        for resources in grants:  # noqa: SIM110 - a generator would double the cost
+            if resources.fullmatch(resource):
+                return True
+        return False
+
+    def _unconditional_grants(self, action: str) -> list[re.Pattern[str]]:
+        statements = self.statements_for(action)
+        if not all(one.decision.allowed for one in statements):
+            return []
+        return [
+            one.resources.fixed
+            for one in statements
+            if not (one.conditions or one.not_resource) and one.principals is None
+        ]
 
     def statements_for(self, action: str) -> list[Statement]:
         """The statements about an action, those that deny first."""

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from objects.access.evaluator import allows_everything, evaluate
+from objects.access.evaluator import allows_everything, always_allows, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
@@ -101,6 +101,25 @@ def test_evaluation_is_skipped_only_where_it_would_allow_every_action():
                 asked = AccessRequest(callers[who], action, ClientInfo(), "b", view, "k", version)
                 assert evaluate(asked).allowed
     assert skipped == [("root", {}, {})]
+
+
+def test_a_compiled_grant_applies_only_where_evaluation_would_allow():
+    nothing = Policy([])
+    session = SimpleNamespace(policy=nothing, name=None, claims={}, issued_at=bucket().created)
+    callers = CALLERS | {"narrowed": caller(key_policy=nothing), "session": caller(session=session)}
+    changes = [{}, {"suspended": True}, {"documents": {"policy": policy(Effect="Deny")}}]
+    granted = set()
+    for who, change, extra in product(callers, changes, [{}, {"owner_id": str(OTHER)}]):
+        view, version = replace(bucket(), **change), SimpleNamespace(extra=extra, acl=None)
+        found = SimpleNamespace(caller=callers[who], bucket=view, version=version)
+        for action in ACTIONS:
+            if always_allows(found, action, "k"):
+                granted.add(who)
+                asked = AccessRequest(
+                    found.caller, action, ClientInfo(), "bucket", view, "k", version
+                )
+                assert evaluate(asked).allowed
+    assert granted == {"root", "reader"}
 
 
 def test_a_bucket_from_before_acls_took_effect_is_not_public():
