@@ -29,7 +29,7 @@ from objstore_api.s3.auth.judgement import let_go, reconsider
 from objstore_api.s3.handlers import absent, cors
 from objstore_api.s3.matching import is_ignored, match
 from objstore_api.s3.minio import health as minio_health
-from objstore_api.s3.minio import listen, refusals
+from objstore_api.s3.minio import refusals
 from objstore_api.s3.minio import routes as minio_routes
 from objstore_api.s3.minio.admin import api as minio_admin
 from objstore_api.s3.query import api as query_api
@@ -40,7 +40,7 @@ from objstore_api.s3.request.framing import Framing
 from objstore_api.s3.website import endpoint as website
 from objstore_api.s3.wire import Call, Header, Level, Operation, Reply, Stream
 from objstore_api.s3.worker import bucket_log
-from objstore_api.s3.worker.failures import describe_failure
+from objstore_api.s3.worker.accounting import RequestAccounting
 from objstore_api.s3.worker.write_health import WriteHealth
 from objstore_core.base import request_context
 from objstore_core.base.config import Config
@@ -71,15 +71,6 @@ Send = Callable[[dict[str, Any]], Awaitable[None]]
 _DRAIN_BYTES = 16 << 20
 _DRAIN_S = 5.0
 _CLOSE: Header = (b"connection", b"close")
-_COUNTS = {
-    "GetObject": metrics.get_objects,
-    "PutObject": metrics.put_objects,
-    "HeadObject": metrics.head_objects,
-    "DeleteObject": metrics.delete_objects,
-    "ListObjects": metrics.list_objects,
-    "ListObjectsV2": metrics.list_objects,
-    "ListObjectVersions": metrics.list_objects,
-}
 
 
 class Gateway:
@@ -107,8 +98,8 @@ class Gateway:
         self._has_default_cors = bool(settings.s3.default_cors_origins)
         self._identity = Identity()
         self._envelope = Envelope(self._identity)
-        self._log = access_log
         self.activity = Recorder()
+        self._accounting = RequestAccounting(self.activity, access_log)
         self.readiness = Readiness(store, settings.redis.url)
         self._probes = probes.Probes(store, self.readiness, has_minio_routes=self._has_minio_routes)
         self._inflight_cap = settings.s3.inflight
@@ -145,15 +136,17 @@ class Gateway:
                 with self._stalls.watch():
                     await self._gate.admit(call, self._store, repeated)
                     _attribute_changes(call)
-                    request_headers.drop_ours(call.headers)
-                    if refusals.PREFIX in " ".join(call.headers):
+                    names = " ".join(call.headers)
+                    if request_headers.OURS in names or refusals.PREFIX in names:
+                        request_headers.drop_ours(call.headers)
                         refusals.refuse_headers(call)
                     incoming = self._framing.incoming(call, receive)
-                    reading_from = monotonic()
-                    try:
-                        call.body = await self._framing.payload(call, incoming, call.operation.body)
-                    finally:
-                        client_s = monotonic() - reading_from
+                    if incoming is not None or call.method not in _READS:
+                        reading_from, kind = monotonic(), call.operation.body
+                        try:
+                            call.body = await self._framing.payload(call, incoming, kind)
+                        finally:
+                            client_s = monotonic() - reading_from
                     try:
                         reply = await call.operation.handler(call, self._store)
                     except StoreError as why:
@@ -173,7 +166,7 @@ class Gateway:
                 headers += await cors.response_headers(call, self._store, reply.status)
             elif self._has_default_cors:
                 headers += cors.WITHOUT_ORIGIN
-            if call.method in ("GET", "HEAD"):
+            if call.method in _READS:
                 headers = caching.with_cache_headers(call, reply.status, headers)
             await self._send(call, reply, headers, receive, send)
             status = reply.status
@@ -186,11 +179,14 @@ class Gateway:
         finally:
             if incoming is not None:
                 call.bytes_in = incoming.received
-                metrics.upload_bytes.add(by=incoming.received)
+                if call.bytes_in and call.operation.name in _UPLOADS:
+                    # The declared length is unknown only if the request failed before its handler.
+                    size = call.body.length or 0
+                    self.write_health.record(error, is_large=size >= self._large_from)
             self._inflight -= 1
             let_go(call)
-            self._note(call, status, error)
             bucket = call.found.bucket if hasattr(call, "found") else None
+            self._accounting.add(call, bucket, status, error, self._inflight)
             if bucket is not None and is_logged(bucket):
                 bucket_log.log_request(self._store, bucket, call, status, error, reply)
             error = None  # its traceback holds this frame, which would hold it
@@ -207,7 +203,7 @@ class Gateway:
         reply = self._error(call, error)
         headers = self._headers(call, reply)
         await self._send(call, reply, headers, receive, send)
-        self._note(call, reply.status, error)
+        self._accounting.add(call, None, reply.status, error, self._inflight)
 
     def addressed_as(self, settings: Config) -> Gateway:
         """The same gateway for requests whose host names follow another cell's settings."""
@@ -240,20 +236,23 @@ class Gateway:
         if (site := self._websites.bucket(host)) is not None:
             call.operation, call.bucket = website.OPERATION, site
             return
-        is_minio_path = self._is_minio_path(call.raw_path, host)
+        host_bucket = self._hosts.bucket(host)
+        is_under_prefix = call.raw_path.startswith(minio_routes.PREFIX)
+        is_minio_path = is_under_prefix and self._has_minio_routes and host_bucket is None
         if is_minio_path and minio_routes.is_admin(call.raw_path):
             call.operation = minio_admin.OPERATION  # which parses the query: its names can repeat
             return
-        call.query = target.parse_query(call.raw_query, is_ignored)
+        if call.raw_query:
+            call.query = target.parse_query(call.raw_query, is_ignored)
         if is_minio_path:
             minio_health.refuse_scrape(call)
         if call.query:
             hoisted.restore(call)
         level: Level
-        if call.raw_path.startswith(target.CONTROL_TAGS) and "x-amz-account-id" in call.headers:
+        if "x-amz-account-id" in call.headers and call.raw_path.startswith(target.CONTROL_TAGS):
             call.bucket, level = target.bucket_of_arn(call.raw_path), "control"
         else:
-            call.bucket, call.key = target.split_path(call.raw_path, self._hosts.bucket(host))
+            call.bucket, call.key = target.split_path(call.raw_path, host_bucket)
             level = "object" if call.key is not None else "bucket" if call.bucket else "service"
         if call.query:
             refusals.refuse_parameters(call)
@@ -261,10 +260,6 @@ class Gateway:
             call.operation = query_api.OPERATION
         else:
             call.operation = self._find(call.method, level, call.query, call.headers)
-
-    def _is_minio_path(self, raw_path: bytes, host: str) -> bool:
-        is_under_prefix = raw_path.startswith(minio_routes.PREFIX)
-        return is_under_prefix and self._has_minio_routes and self._hosts.bucket(host) is None
 
     def _admitted(self, call: Call, client_s: float, error: StoreError | None) -> None:
         """Count a request that no limit refused. The time of a small one shows the store's load."""
@@ -358,36 +353,6 @@ class Gateway:
         with self._stalls.watch():
             return await body.next()
 
-    def _note(self, call: Call, status: int, error: StoreError | None) -> None:
-        """Count and log a finished request."""
-        operation = call.operation.name
-        # How long a client chose to listen says nothing about the store's latency.
-        duration_s = 0.0 if operation in listen.OPERATIONS else monotonic() - call.started
-        metrics.requests.add((call.method, operation, str(status)))
-        metrics.duration.observe(duration_s, (call.method, operation))
-        metrics.download_bytes.add(by=call.bytes_out)
-        if status < 300 and operation in _COUNTS:
-            _COUNTS[operation].add()
-        if operation in _UPLOADS and call.bytes_in:
-            # The declared length is unknown only if the request failed before its handler.
-            size = call.body.length or 0
-            self.write_health.record(error, is_large=size >= self._large_from)
-        tenant_id = credential = user = None
-        if (caller := call.caller) is not None:
-            tenant_id, credential, user = caller.tenant_id, caller.key_id, caller.user_name
-        bucket = call.found.bucket if hasattr(call, "found") else None
-        self.activity.count(
-            tenant_id, status, duration_s, call.bytes_in, call.bytes_out, bucket, credential
-        )
-        self.activity.live.recent.append((
-            call.started, tenant_id, bucket, credential, user, operation, call.bucket, call.key,
-            status, duration_s, call.bytes_in + call.bytes_out, call.peer, call.request_id,
-        ))  # fmt: skip
-        if error is not None and status >= 400:
-            self.activity.add_failure(describe_failure(call, status, error))
-        if self._log is not None:
-            self._log.add(call, status, duration_s, error)
-
     async def _answer_probe(self, call: Call, send: Send) -> None:
         reply = await self._probes.answer(call)
         headers = self._headers(call, reply)
@@ -411,6 +376,7 @@ _UNMATCHED = Operation(
     public=False,
     rechecked=False,
 )
+_READS = frozenset({"GET", "HEAD"})
 _UPLOADS = frozenset({"PutObject", "UploadPart"})
 _SAMPLED = frozenset({"GetObject", "HeadObject", "DeleteObject"})
 

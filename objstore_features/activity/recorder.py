@@ -10,6 +10,7 @@ import json
 import logging
 from bisect import bisect_left
 from collections import Counter, defaultdict
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any
@@ -94,24 +95,41 @@ class Recorder:
         credential: str | None = None,
     ) -> None:
         """`tenant_id` is the caller's. A refused request adds nothing to a bucket's usage."""
+        self.count_many(tenant_id, status, (duration_s,), bytes_in, bytes_out, bucket, credential)
+
+    def count_many(
+        self,
+        tenant_id: UUID | None,
+        status: int,
+        durations_s: Sequence[float],
+        bytes_in: int,
+        bytes_out: int,
+        bucket: BucketView | None,
+        credential: str | None,
+    ) -> None:
+        """`count` for one request of each duration. The bytes are their sums."""
+        count = len(durations_s)
         if credential is not None:
             self._credentials.add(credential)
         if bucket is not None and status not in (401, 403):
-            self._count_daily((bucket.tenant_id, bucket.name), bytes_in, bytes_out)
+            self._count_daily((bucket.tenant_id, bucket.name), count, bytes_in, bytes_out)
         elif tenant_id is not None:
-            self._count_daily((tenant_id, ""), bytes_in, bytes_out)
+            self._count_daily((tenant_id, ""), count, bytes_in, bytes_out)
         traffic = self._traffic[tenant_id]
-        traffic.latencies[bisect_left(LATENCY_BOUNDS_S, duration_s)] += 1
+        for duration_s in durations_s:
+            traffic.latencies[bisect_left(LATENCY_BOUNDS_S, duration_s)] += 1
         traffic.bytes_in += bytes_in
         traffic.bytes_out += bytes_out
         if status >= 500:
-            traffic.server_errors += 1
+            traffic.server_errors += count
         elif status >= 400:
-            traffic.client_errors += 1
+            traffic.client_errors += count
 
-    def _count_daily(self, owner: tuple[UUID, str], bytes_in: int, bytes_out: int) -> None:
+    def _count_daily(
+        self, owner: tuple[UUID, str], count: int, bytes_in: int, bytes_out: int
+    ) -> None:
         sums = self._daily[owner]
-        sums[0] += 1
+        sums[0] += count
         sums[1] += bytes_in
         sums[2] += bytes_out
 

@@ -22,7 +22,7 @@ _KEPT_WHEN_EMPTY = _ONCE | {
     "x-amz-copy-source",
     "x-amz-date",
 }
-_OURS = "x-objstore-"
+OURS = "x-objstore-"
 _NOT_REPEATED: frozenset[str] = frozenset()
 
 
@@ -36,7 +36,7 @@ def read(call: Call, limit: int) -> frozenset[str]:
         repeated = frozenset(name for name, count in counts.items() if count > 1)
     if not all(headers.values()):
         drop_empty(headers)
-    if sum(map(len, headers.values())) > limit:
+    if len("".join(headers.values())) > limit:
         raise RequestHeaderSectionTooLarge(max_header_size_allowed=limit)
     if repeated and not repeated.isdisjoint(_ONCE):
         raise InvalidRequest("A single-valued header was sent more than once.")
@@ -63,6 +63,5 @@ def drop_empty(headers: dict[str, str]) -> None:
 
 def drop_ours(headers: dict[str, str]) -> None:
     """Names of our own are for our own machines; clients send back, and sign, what we told them."""
-    if _OURS in " ".join(headers):
-        for name in [name for name in headers if name.startswith(_OURS)]:
-            del headers[name]
+    for name in [name for name in headers if name.startswith(OURS)]:
+        del headers[name]

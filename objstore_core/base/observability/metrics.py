@@ -18,7 +18,7 @@ from __future__ import annotations
 import fcntl
 import os
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import accumulate
 from pathlib import Path
@@ -79,11 +79,15 @@ class Metric:
         self.values[labels] = value
 
     def observe(self, seconds: float, labels: Labels = ()) -> None:
+        self.observe_many((seconds,), labels)
+
+    def observe_many(self, durations_s: Sequence[float], labels: Labels = ()) -> None:
         row = self.values.get(labels)
         if row is None:
             row = self.values[labels] = [0] * (len(BOUNDS) + 1) + [0.0]
-        row[bisect_left(BOUNDS, seconds)] += 1
-        row[-1] += seconds
+        for seconds in durations_s:
+            row[bisect_left(BOUNDS, seconds)] += 1
+        row[-1] += sum(durations_s)
 
     def value(self, labels: Labels = ()) -> Any:
         return self.values.get(labels, 0)

@@ -160,7 +160,7 @@ class _Writer:
 def _line(moment: float, call: Call, status: int, duration_s: float, code: str) -> bytes:
     # The query may hold a signature, which is good for a replay: only its names are logged.
     line: dict[str, object] = {
-        "time": _time(moment),
+        "time": _time(int(moment * 1000)),
         "level": "info",
         "msg": "request",
         "method": call.method,
@@ -184,7 +184,7 @@ def _line(moment: float, call: Call, status: int, duration_s: float, code: str) 
 def _gap(lines: int) -> bytes:
     """The line that stands for lines which are not there."""
     line = {
-        "time": _time(clock.timestamp()),
+        "time": _time(int(clock.timestamp() * 1000)),
         "level": "warning",
         "msg": "Access log buffer is full; entries were dropped",
         "lines": lines,
@@ -192,9 +192,9 @@ def _gap(lines: int) -> bytes:
     return orjson.dumps(line, option=orjson.OPT_APPEND_NEWLINE)
 
 
-def _time(moment: float) -> str:
-    second = int(moment)
-    return f"{_second(second)}.{int((moment - second) * 1000):03}Z"
+@lru_cache(maxsize=8)
+def _time(moment_ms: int) -> str:
+    return f"{_second(moment_ms // 1000)}.{moment_ms % 1000:03}Z"
 
 
 @lru_cache(maxsize=8)

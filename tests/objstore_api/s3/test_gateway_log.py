@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import tempfile
 from collections.abc import Iterator
@@ -39,6 +40,39 @@ async def test_a_request_is_counted(client: Client) -> None:
     await client.signed("GET", "/bucket/a")
 
     assert metrics.requests.value(labels) == before + 1
+
+
+async def test_requests_that_finish_together_are_counted_while_another_waits(
+    client: Client, store: asgi.FakeStore, handled: Handled
+) -> None:
+    look, release = store.look, asyncio.Event()
+
+    async def held(question):
+        if question.key == "slow":
+            await release.wait()
+        return await look(question)
+
+    def counts() -> list[int]:
+        by_status = [metrics.requests.value(("GET", "GetObject", one)) for one in ("200", "403")]
+        return [*by_status, metrics.get_objects.value(), metrics.download_bytes.value()]
+
+    store.look, handled.reply.body, before = held, b"body", counts()
+    slow = asyncio.create_task(client.signed("GET", "/bucket/slow"))
+    allowed = [client.signed("GET", "/bucket/a") for _ in range(3)]
+    responses = await asyncio.gather(*allowed, client.plain("GET", "/bucket/a"))
+    added = [now - then for now, then in zip(counts(), before, strict=True)]
+    release.set()
+    await slow
+
+    assert added == [3, 1, 3, sum(len(one.body) for one in responses)]
+    batches = []
+
+    async def save(statement: str, batch: str) -> None:
+        batches.append(orjson.loads(batch))
+
+    await client._gateway.activity.flush(save)
+    assert batches[0]["daily"] == [[str(asgi.TENANT), "bucket", 4, 0, 16]]
+    assert sum(batches[0]["traffic"][-1]["latencies"]) == 5
 
 
 @pytest.fixture
