@@ -26,6 +26,8 @@ _GATHERED = 512 << 10
 _CROWDED = 1 << 20
 # What is left of a body at its end is hashed on the loop's thread below this.
 _QUICK = 16 << 10
+# Copying a hash is cheaper than having OpenSSL set up a new one.
+_MD5, _SHA256 = hashlib.md5(usedforsecurity=False), hashlib.sha256()
 
 
 class Hashing:
@@ -129,10 +131,14 @@ def verify_small(
 ) -> tuple[str, dict[str, str]]:
     """The same for a body in memory that is too small to be worth a thread."""
     if draft.sha256 is not None:
-        _check_sha256(draft.sha256, hashlib.sha256(content).hexdigest())
-    md5 = hashlib.md5(content, usedforsecurity=False).digest()
+        sha256 = _SHA256.copy()
+        sha256.update(content)
+        _check_sha256(draft.sha256, sha256.hexdigest())
+    md5 = _MD5.copy()
+    md5.update(content)
     algorithm = _algorithm_of(draft)
-    return _check_rest(draft, trailer, md5, algorithm, checksums.digest(algorithm, content))
+    raw = checksums.digest(algorithm, content)
+    return _check_rest(draft, trailer, md5.digest(), algorithm, raw)
 
 
 def _algorithm_of(draft: Draft) -> str:

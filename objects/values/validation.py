@@ -45,8 +45,9 @@ def check_object(key: str, draft: Draft) -> None:
     """Validate everything about a new object except its bytes."""
     check_key(key)
     check_storage_class(draft.storage_class)
-    _check_headers(draft.headers)
-    swift_headers.check(draft.headers)
+    if draft.headers:
+        _check_headers(draft.headers)
+        swift_headers.check(draft.headers)
     if draft.encryption is not None:
         check_algorithms(draft.encryption)
     if draft.metadata:

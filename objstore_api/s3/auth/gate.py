@@ -327,6 +327,8 @@ def _request_time(call: Call) -> tuple[str, str, int]:
     given = call.headers.get("x-amz-date")
     if given is None:
         given = call.headers.get("date", "")
+    if (signed_at := sigv4_claim.parse_timestamp(given)) is not None:
+        return given, given, signed_at
     stamp = sigv4_claim.timestamp_of_date(given) or ""
     signed_at = sigv4_claim.parse_timestamp(stamp)
     if signed_at is None:
@@ -339,8 +341,8 @@ def _check_signed_headers(call: Call, claim: sigv4_claim.Claim) -> None:
 
     The payload hash and the headers in a presigned URL's query are, without being listed.
     """
-    signed = claim.signed_headers.split(";")
-    unsigned = [name for name in call.headers.keys() - signed if name.startswith("x-amz-")]
+    signed = sigv4.header_names(claim.signed_headers)
+    unsigned = [name for name in call.headers if name not in signed and name.startswith("x-amz-")]
     if unsigned:
         in_query = hoisted.from_query(call.query)
         unsigned = [n for n in unsigned if n != _HASH and in_query.get(n) != call.headers[n]]

@@ -35,6 +35,7 @@ from objstore_core.base.errors import (
     InvalidArgument,
     OperationNotImplemented,
 )
+from objstore_core.base.hashing import checksums
 
 _MAX_SIZE = 2**63 - 1
 _META = "x-amz-meta-"
@@ -53,6 +54,19 @@ _OF_ANY_REQUEST = frozenset(
         "user-agent",
         "x-amz-content-sha256",
         "x-amz-date",
+    )
+)
+# What SDKs add to a PUT that asks for no feature.
+_OF_CONTENT = frozenset(
+    (
+        "content-encoding",
+        "content-md5",
+        "content-type",
+        "x-amz-decoded-content-length",
+        "x-amz-sdk-checksum-algorithm",
+        "x-amz-security-token",
+        "x-amz-trailer",
+        *checksums.HEADERS,
     )
 )
 # The conditions that a write and a delete are judged by, and all that a client may ask for.
@@ -164,7 +178,16 @@ def _moment(text: str) -> datetime:
 def put_draft(call: Call) -> Draft:
     """Read everything a PutObject says beside its bytes."""
     headers = {n: value for n, value in call.headers.items() if n not in _OF_ANY_REQUEST}
+    if not headers:
+        return Draft(sha256=call.payload_sha256)
     system, metadata = stored_headers(headers)
+    if _OF_CONTENT.issuperset(headers):
+        return Draft(
+            headers=system,
+            content_md5=content_md5(headers),
+            sha256=call.payload_sha256,
+            checksum=checksum_claim(headers),
+        )
     return Draft(
         headers=system,
         metadata=metadata,

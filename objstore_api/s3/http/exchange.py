@@ -13,7 +13,9 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable
+from functools import lru_cache
 from http import HTTPStatus
+from operator import itemgetter
 from typing import Any, Protocol
 
 from objstore_api.s3.http.header_names import WIRE_SPELLING
@@ -41,7 +43,7 @@ _STATUS_LINES = {
     for status in HTTPStatus
 }
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
-_COLON = b": "
+_NAME, _VALUE = itemgetter(0), itemgetter(1)
 _CLOSE = (b"connection", b"close")
 _LENGTH = b"\r\nContent-Length: "
 _BODILESS = frozenset({204, 304})
@@ -69,6 +71,15 @@ def http_scope(
         "headers": headers,
         "client": peer,
     }
+
+
+@lru_cache(maxsize=128)
+def _head_template(status: int, names: tuple[bytes, ...]) -> tuple[bytes, bool, bool]:
+    """A response head with `%b` for each value; whether it has Content-Length, and Connection."""
+    first = _STATUS_LINES.get(status) or b"HTTP/1.1 %d " % status
+    lines = [WIRE_SPELLING.get(name, name).replace(b"%", b"%%") + b": %b" for name in names]
+    template = b"\r\n".join([first, *lines])
+    return template, _LENGTH in template, b"connection" in names
 
 
 class Line(Protocol):
@@ -197,15 +208,15 @@ class Exchange:
         return body
 
     def _formatted(self, status: int, headers: Headers) -> bytes:
-        first = _STATUS_LINES.get(status) or b"HTTP/1.1 %d " % status
-        lines = [WIRE_SPELLING.get(name, name) + _COLON + value for name, value in headers]
-        head = b"\r\n".join([first, *lines])
-        if _CLOSE in headers:
+        names = tuple(map(_NAME, headers))
+        template, has_length, has_connection = _head_template(status, names)
+        head = template % tuple(map(_VALUE, headers))
+        if has_connection and _CLOSE in headers:
             self.keeps_alive = False
         elif not self.keeps_alive or not self.is_whole or self._connection.is_stopping:
             # What is left of the body would be taken for the next request.
             head += b"\r\nConnection: close"
-        if head.find(_LENGTH) < 0 and self._has_body(status):
+        if not has_length and self._has_body(status):
             self._is_chunked = self.scope["http_version"] == "1.1"
             if self._is_chunked:
                 head += b"\r\nTransfer-Encoding: chunked"

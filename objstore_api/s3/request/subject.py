@@ -33,7 +33,9 @@ def bucket_name(call: Call) -> str:
 
 def version_of(call: Call) -> tuple[str, str, str | None]:
     """The bucket, key and version id that the request names, as services take them."""
-    return bucket_name(call), key_of(call), call.query.get("versionId")
+    assert call.bucket is not None
+    assert call.key is not None
+    return call.bucket, call.key, call.query.get("versionId")
 
 
 def bypasses_governance(call: Call) -> bool:

@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import hmac
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, KeysView, Mapping
+from functools import lru_cache
 from hashlib import sha256
 from urllib.parse import unquote_to_bytes
 
@@ -32,6 +33,8 @@ _QUERY_SAFE = _UNRESERVED + b"%"
 _PATH_SAFE = _UNRESERVED + b"%/"
 # What Latin-1 further calls a space may be part of a letter's UTF-8 bytes.
 _BLANKS = re.compile(r"[ \t]+")
+# Copying a hash is cheaper than having OpenSSL set up a new one.
+_SHA256 = sha256()
 
 
 def canonical_request(
@@ -46,13 +49,19 @@ def canonical_request(
     sorts_values: bool = True,
 ) -> bytes:
     """The canonical request. `leave_out` names the query parameter holding the signature."""
-    names = signed_headers.split(";")
+    names = header_names(signed_headers)
     fields = "".join([f"{name}:{headers.get(name, '')}\n" for name in names])
     if " " in fields or "\t" in fields:
         fields = "".join([f"{name}:{_squeezed(headers.get(name, ''))}\n" for name in names])
     tail = f"{fields}\n{signed_headers}\n{payload_hash}".encode("latin-1", "replace")
     query = canonical_query(raw_query, leave_out, sorts_values) if raw_query else b""
-    return b"%b\n%b\n%b\n%b" % (method.encode(), raw_path, query, tail)
+    return b"\n".join((method.encode(), raw_path, query, tail))
+
+
+@lru_cache(maxsize=64)
+def header_names(signed_headers: str) -> KeysView[str]:
+    """The names of `SignedHeaders` as an ordered set. A client uses only a few such lists."""
+    return dict.fromkeys(signed_headers.split(";")).keys()
 
 
 def _squeezed(value: str) -> str:
@@ -95,26 +104,32 @@ def respelled_query(raw_query: bytes) -> bytes:
 
 
 def string_to_sign(timestamp: str, scope: str, canonical: bytes) -> bytes:
-    digest = sha256(canonical).hexdigest()
+    hashed = _SHA256.copy()
+    hashed.update(canonical)
+    digest = hashed.hexdigest()
     return f"{ALGORITHM}\n{timestamp}\n{scope}\n{digest}".encode()
 
 
 class SigningKey:
     """The key of one secret, day and region. Its part of every HMAC is done once."""
 
-    __slots__ = ("_begun", "scope")
+    __slots__ = ("_inner", "_outer", "scope")
 
     def __init__(self, secret: str, day: str, region: str, service: str) -> None:
         self.scope = f"{day}/{region}/{service}/aws4_request"
         key = b"AWS4" + secret.encode()
         for part in (day, region, service, "aws4_request"):
             key = hmac.digest(key, part.encode(), "sha256")
-        self._begun = hmac.new(key, digestmod="sha256")
+        # RFC 2104 over two hashes: copying an `hmac` object costs more.
+        block = key.ljust(64, b"\0")
+        self._inner = sha256(bytes(byte ^ 0x36 for byte in block))
+        self._outer = sha256(bytes(byte ^ 0x5C for byte in block))
 
     def sign(self, text: bytes) -> str:
-        mac = self._begun.copy()
-        mac.update(text)
-        return mac.hexdigest()
+        inner, outer = self._inner.copy(), self._outer.copy()
+        inner.update(text)
+        outer.update(inner.digest())
+        return outer.hexdigest()
 
 
 _keys: dict[tuple[str, str, str, str], SigningKey] = {}
