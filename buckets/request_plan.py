@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from buckets.configuration.access import BucketPolicy
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.storage_classes import STANDARD
 
@@ -25,6 +26,7 @@ class RequestPlan:
     has_commit_rules: bool
     # The storage policy of a new STANDARD object, if that class needs no further step.
     standard_policy: str | None
+    has_lifecycle: bool = True
 
     @classmethod
     def of(cls, bucket: BucketView) -> RequestPlan:
@@ -36,6 +38,7 @@ class RequestPlan:
         return cls(
             restricts_root=bucket.suspended or BucketPolicy.KIND in documents,
             encrypts_by_default=BucketEncryption.KIND in documents,
+            has_lifecycle=LifecycleConfiguration.KIND in documents,
             has_commit_rules=ReplicationConfiguration.KIND in documents
             or bool(bucket.role or bucket.closed_groups or bucket.object_lock),
             standard_policy=bucket.policy_for(STANDARD) if is_local else None,

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from buckets.configuration.replication import REPLICA
-from objects.encryption import data_keys
+from objects.encryption import data_keys, small_objects
 from objects.encryption.stream import DecryptingStream
 from objects.metadata.found import Found, VersionView
 from objects.segments import Located, Stream
 from objects.store import Store
 from objects.tiers.stream import VersionStream
-from objects.values.chunks import Decryptor
+from objects.values.chunks import PIECE_BYTES, Decryptor
 from objects.values.envelope import Envelope
 from objstore_core.base.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
 from objstore_core.base.io.streams import SMALL
@@ -93,7 +93,8 @@ async def open_version(
     envelope = version.encryption
     if envelope is not None:
         return await _open_encrypted(store, version, envelope, part, customer_key)
-    data_keys.check_customer_key(None, customer_key)
+    if customer_key is not None:
+        data_keys.check_customer_key(None, customer_key)
     return await open_stored(store, version, part)
 
 
@@ -104,8 +105,12 @@ async def _open_encrypted(
     part: ByteRange | None,
     customer_key: bytes | None,
 ) -> Reading:
-    secret = (await data_keys.unwrap(store, envelope, customer_key)).secret
     start, stop = (0, version.size) if part is None else (part.start, part.stop)
+    if start < stop and version.size <= PIECE_BYTES and not envelope.multipart:
+        single = await small_objects.decryptor_for(store, version, envelope, customer_key)
+        chunk = (await open_stored(store, version)).whole or b""
+        return Reading(version, start, stop, single.decrypt(chunk)[start:stop])
+    secret = (await data_keys.unwrap(store, envelope, customer_key)).secret
     if start == stop:
         return Reading(version, start, stop, b"")
     streams = [(0, version.size)]

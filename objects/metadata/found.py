@@ -1,14 +1,14 @@
 """What one look-up finds: who asks, which bucket, which version, and where its bytes are.
 
-Plain slots classes: one of each is made per request. Callers and buckets come from caches and are
-never changed; locations are hints with an epoch.
+A question and its answer are made for each request. Callers, buckets and versions come from caches
+and are never changed; locations are hints with an epoch.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import datetime
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
@@ -24,6 +24,7 @@ from storage_nodes.located import Located
 
 if TYPE_CHECKING:
     from objects.metadata.long_lists import Lists
+    from objects.values.chunks import SingleChunkDecryptor
 
 _EMPTY: dict[str, str] = {}
 # Number, size, checksum.
@@ -75,11 +76,13 @@ class VersionView:
     """
 
     __slots__ = (
+        "__dict__",
         "_checksums",
-        "_extra",
         "_located",
         "_locations",
+        "decryptor",
         "etag",
+        "extra",
         "headers",
         "id",
         "is_latest",
@@ -88,11 +91,14 @@ class VersionView:
         "last_modified",
         "long",
         "metadata",
+        "modified_s",
         "parts",
+        "rendered",
         "size",
         "storage_class",
         "storage_policy",
         "tags",
+        "text_length",
     )
 
     def __init__(self, row: tuple[Any, ...], long: Lists | None = None) -> None:
@@ -105,13 +111,13 @@ class VersionView:
         self.last_modified: datetime
         self.storage_class: str
         self.storage_policy: str
-        self._extra: str | dict[str, Any] | None
         (
             self.id, self.is_latest, self.is_marker, self.is_null, self.size, self.etag,
             self.last_modified, headers, metadata, tags, self._checksums, parts,
-            self.storage_class, self.storage_policy, self._extra, self._located,
+            self.storage_class, self.storage_policy, extra, self._located,
         ) = row  # fmt: skip
         self.long = long
+        self.modified_s = self.last_modified.timestamp()
         self._locations: list[Located] | None = None
         self.headers: dict[str, str] = _EMPTY if headers == "{}" else orjson.loads(headers)
         self.metadata: dict[str, str] = _EMPTY if metadata == "{}" else orjson.loads(metadata)
@@ -119,6 +125,16 @@ class VersionView:
         self.parts: list[Part] | None = parts and orjson.loads(parts)
         if long is not None:
             self.parts, self._locations = long.parts, long.locations
+        # acl, owner_id, the lock, tiering, replication and encryption. Empty for most versions.
+        self.extra: dict[str, Any] = orjson.loads(extra) if isinstance(extra, str) else extra or {}
+        if not extra:
+            self.encryption, self.lock, self.tiering = None, UNLOCKED, UNTIERED
+        # Of the columns that can be long.
+        self.text_length = len(f"{headers}{metadata}{tags}{parts}{extra}{self._located}")
+        # The last S3 response's `Readable.variable_headers`, and all of its headers as bytes.
+        self.rendered: tuple[dict[str, str], list[tuple[bytes, bytes]]] | None = None
+        # With the reference of the local KMS key that unwrapped its data key.
+        self.decryptor: tuple[str, SingleChunkDecryptor] | None = None
 
     @property
     def wire_id(self) -> str:
@@ -133,17 +149,9 @@ class VersionView:
         """For a copy of this view that describes other bytes."""
         self._checksums = None
 
-    @property
-    def extra(self) -> dict[str, Any]:
-        """acl, owner_id, lock_mode, lock_until, lock_hold, replication, encryption: mostly none of
-        it."""
-        if isinstance(self._extra, str):
-            self._extra = orjson.loads(self._extra)
-        return self._extra or {}
-
-    @property
+    @cached_property
     def encryption(self) -> Envelope | None:
-        return Envelope.from_json(self.extra.get("encryption")) if self._extra else None
+        return Envelope.from_json(self.extra.get("encryption"))
 
     @property
     def stored_size(self) -> int:
@@ -151,23 +159,23 @@ class VersionView:
         envelope = self.encryption
         return self.size if envelope is None else envelope.stored_size
 
-    @property
+    @cached_property
     def lock(self) -> Lock:
-        return Lock.from_columns(self.extra) if self._extra else UNLOCKED
+        return Lock.from_columns(self.extra)
 
     @property
     def acl(self) -> str | None:
         """The canned ACL it was written with."""
-        return self.extra.get("acl") if self._extra else None
+        return self.extra.get("acl")
 
     @property
     def replication(self) -> str | None:
         """PENDING, COMPLETED, FAILED or REPLICA."""
-        return self.extra.get("replication") if self._extra else None
+        return self.extra.get("replication")
 
-    @property
+    @cached_property
     def tiering(self) -> Tiering:
-        state = self.extra.get("tiering") if self._extra else None
+        state = self.extra.get("tiering")
         return Tiering(**state) if state else UNTIERED
 
     @property

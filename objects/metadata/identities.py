@@ -67,10 +67,10 @@ class Remembered(Generic[Value]):
         metrics.cache_misses.add(self._kind)
         return None
 
-    def hit(self, value: Value | None) -> None:
+    def hit(self, value: Value | None, times: int = 1) -> None:
         """A value of this cache was at hand."""
         if value is not None:
-            metrics.cache_hits.add(self._kind)
+            metrics.cache_hits.add(self._kind, times)
 
     async def fresh(self, name: Hashable) -> tuple[tuple[int, ...], Value] | None:
         """The value as it is now, remembered from here on; None when there is none."""

@@ -21,6 +21,7 @@ from buckets.values import BucketView
 from objects.metadata.found import Found, Question, VersionView, locations_of
 from objects.metadata.identities import Remembered
 from objects.metadata.long_lists import LongLists, Texts
+from objects.metadata.version_cache import VersionCache
 from objstore_core.base.db.coalesce import Coalescer
 from objstore_core.base.db.pools import LOOKUP, MISC, Lanes, Row
 from objstore_core.base.observability import metrics
@@ -56,10 +57,16 @@ class _Standing(NamedTuple):
     decision: dict[str, Any]
 
 
+# A row, and the cached caller and bucket if they are of the row's revisions.
+_Answer = tuple[_Standing | None, Row]
+
+
 class Lookups:
     """The look-ups of one process."""
 
-    __slots__ = ("_asked", "_buckets", "_callers", "_lanes", "_long", "_standings", "screen")
+    __slots__ = (
+        "_asked", "_buckets", "_callers", "_lanes", "_long", "_standings", "_versions", "screen",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -72,9 +79,10 @@ class Lookups:
         self._callers = callers
         self._buckets = buckets
         self._long = LongLists(self._rest)
+        self._versions = VersionCache()
         # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
         self.screen: Screen | None = None
-        self._asked: Coalescer[Question, Row] = Coalescer(
+        self._asked: Coalescer[Question, _Answer] = Coalescer(
             self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS
         )
         # The last of each name and bucket: all would hold every state of a bucket's documents.
@@ -82,24 +90,20 @@ class Lookups:
 
     async def look(self, question: Question) -> Found:
         """What there is, as of now."""
-        row = await self._asked.ask(question)
-        standing = self._standings.get((question.access_key, question.bucket))
-        if standing is None or standing.revisions != row[:6]:
-            standing = await self._standing(question, row)
-            if standing is None:
-                return await self.look(question)
-        else:
-            self._callers.hit(standing.caller)
-            self._buckets.hit(standing.bucket)
-        is_there = len(row) > _ID and row[_ID] is not None and standing.bucket is not None
-        long = None
-        if is_there and _is_cut_short(row):
-            assert standing.bucket is not None
-            long = await self._long.of(row[_ID], (standing.bucket.id, question.key))
+        standing, row = await self._asked.ask(question)
+        if standing is None and (standing := await self._standing(question, row)) is None:
+            return await self.look(question)
+        bucket = standing.bucket
+        if bucket is None or question.key is None or row[_ID] is None:
+            version = None
+        elif _is_cut_short(row):
+            long = await self._long.of(row[_ID], (bucket.id, question.key))
             if long is None:  # deleted since
                 return await self.look(question)
-        version = VersionView(row[_ID:], long) if is_there else None
-        return Found(question, standing.caller, standing.bucket, version, standing.decision)
+            version = VersionView(row[_ID:], long)
+        else:
+            version = self._versions.decode(row[_ID:])
+        return Found(question, standing.caller, bucket, version, standing.decision)
 
     def remembered(self, question: Question) -> Found | None:
         """Who asks and of what, as the last look-up found it: for what a commit checks again."""
@@ -131,7 +135,7 @@ class Lookups:
         rows = await self._lanes.fetch(MISC, _REST, (version_id,))
         return rows[0] if rows else None
 
-    async def _send(self, questions: list[Question]) -> list[Row]:
+    async def _send(self, questions: list[Question]) -> list[_Answer]:
         metrics.lookup_batches.add()
         metrics.lookup_rows.add(by=len(questions))
         statement = _WHO
@@ -150,17 +154,29 @@ class Lookups:
             if statement is _ANY:
                 asked[-1]["v"] = [questions[n].version for n in places]
         rows = iter(await self._lanes.call(LOOKUP, statement, (orjson.dumps(asked),)))
-        answers: list[Row] = [()] * len(questions)
-        for places in alike.values():
-            same = next(rows) if statement is _WHO else None
-            for place in places:
-                answers[place] = same or next(rows)
+        answers: list[_Answer] = [(None, ())] * len(questions)
+        for names, places in alike.items():
+            row = next(rows)
+            standing = self._standings.get(names)
+            if standing is not None and standing.revisions == row[:6]:
+                self._callers.hit(standing.caller, len(places))
+                self._buckets.hit(standing.bucket, len(places))
+            else:
+                standing = None
+            answers[places[0]] = standing, row
+            for place in places[1:]:
+                answers[place] = standing, row if statement is _WHO else next(rows)
         return answers
 
     async def _standing(self, question: Question, row: Row) -> _Standing | None:
         """Who asks and of what, remembered for those who ask the same at the same revisions; None
         when the bucket was deleted and made anew since: the row's version is of the old one.
         """
+        known = self._standings.get((question.access_key, question.bucket))
+        if known is not None and known.revisions == row[:6]:  # by another request of the batch
+            self._callers.hit(known.caller)
+            self._buckets.hit(known.bucket)
+            return known
         caller: Caller | None = None
         bucket: BucketView | None = None
         principal: tuple[int, ...] = row[:3]

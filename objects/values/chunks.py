@@ -17,6 +17,7 @@ PIECE_BYTES = 65_536
 SALT_BYTES = 16
 OVERHEAD_BYTES = SALT_BYTES + 16
 CHUNK_BYTES = PIECE_BYTES + OVERHEAD_BYTES
+_FIRST_NONCE = bytes(12)
 
 Buffer = bytes | bytearray | memoryview
 # The part number and the plaintext length of each stream of an object.
@@ -79,6 +80,29 @@ class Encryptor:
             self._index += 1
             self._left -= length
         return b"".join(chunks)
+
+
+class SingleChunkDecryptor:
+    """Decrypts an object of one chunk that a single PUT wrote, any number of times."""
+
+    __slots__ = ("_cipher", "_data_key", "_salt", "_size")
+
+    def __init__(self, data_key: bytes, size: int) -> None:
+        self._data_key, self._size = data_key, size
+        self._salt = b""
+        self._cipher: AESGCM | None = None
+
+    def decrypt(self, chunk: bytes) -> bytes:
+        """The authenticated plaintext, or `DecryptionFailed`."""
+        if len(chunk) != self._size + OVERHEAD_BYTES:
+            raise DecryptionFailed()
+        salt = chunk[:SALT_BYTES]
+        if self._cipher is None or salt != self._salt:
+            self._cipher, self._salt = _cipher(self._data_key, salt, 0, self._size), salt
+        try:
+            return self._cipher.decrypt(_FIRST_NONCE, chunk[SALT_BYTES:], None)
+        except InvalidTag:
+            raise DecryptionFailed() from None
 
 
 class _Span(NamedTuple):

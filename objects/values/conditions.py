@@ -33,7 +33,12 @@ def _printed(second: int) -> str:
 
 def is_ahead(moment: datetime) -> bool:
     """Whether a time that was written once lies in the future: a clock has been put back since."""
-    return moment.timestamp() > clock.timestamp() + _CLOCKS_DIFFER_S
+    return is_timestamp_ahead(moment.timestamp())
+
+
+def is_timestamp_ahead(moment_s: float) -> bool:
+    """`is_ahead` for a Unix time."""
+    return moment_s > clock.timestamp() + _CLOCKS_DIFFER_S
 
 
 def told_date(moment: datetime) -> str:

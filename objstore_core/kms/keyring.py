@@ -1,6 +1,6 @@
 """Wrapping and unwrapping data keys on the data path.
 
-Data keys are never cached, so a provider that revokes access stops the next request.
+Data keys of external providers are never cached, so one that revokes access stops the next request.
 """
 
 from __future__ import annotations

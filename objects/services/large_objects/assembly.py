@@ -197,6 +197,7 @@ def _described(manifest: VersionView, size: int, etag: str) -> VersionView:
     version.size, version.etag, version.parts = size, etag + ETAG_SUFFIX, None
     version.headers = swift_headers.without(manifest.headers, swift_headers.MANIFESTS)
     version.forget_checksums()
+    version.rendered = None
     return version
 
 

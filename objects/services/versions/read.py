@@ -19,7 +19,7 @@ from objects.services.versions import durability
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values import swift_headers
-from objects.values.conditions import told_date
+from objects.values.conditions import http_date, is_timestamp_ahead, told_date
 from objects.values.envelope import SSE_C
 from objects.values.expiration import HEADER as EXPIRATION
 from objects.values.expiration import expiration
@@ -94,11 +94,15 @@ class Readable:
 
     def headers(self) -> dict[str, str]:
         """S3's headers for the whole version, without those that need a right the caller lacks."""
-        bucket, version = self.bucket, self.version
+        return self.fixed_headers() | self.variable_headers()
+
+    def fixed_headers(self) -> dict[str, str]:
+        """The headers that follow from the version's row alone, and may be cached with it."""
+        version = self.version
         is_on_drives = version.tiering.is_local or version.locations
         headers = {
             "accept-ranges": "bytes",
-            "last-modified": told_date(version.last_modified),
+            "last-modified": http_date(version.last_modified),
             "etag": f'"{version.etag}"',
             "content-type": "binary/octet-stream",
             **version.headers,
@@ -106,18 +110,34 @@ class Readable:
         }
         for name, value in version.metadata.items():
             headers["x-amz-meta-" + name] = value
+        if version.storage_class != "STANDARD":
+            headers["x-amz-storage-class"] = version.storage_class
+        if version.extra:
+            headers |= self._state_headers()
+        return headers
+
+    def variable_headers(self) -> dict[str, str]:
+        """The headers that depend on the bucket, the caller's rights, the request or the time."""
+        bucket, version = self.bucket, self.version
+        headers = {}
+        if is_timestamp_ahead(version.modified_s):
+            headers["last-modified"] = told_date(version.last_modified)
         if bucket.versioning:
             headers["x-amz-version-id"] = version.wire_id
         if version.tags and self.may_read_tags():
             headers["x-amz-tagging-count"] = str(len(version.tags))
-        if version.storage_class != "STANDARD":
-            headers["x-amz-storage-class"] = version.storage_class
-        if bucket.documents and version.is_latest:
+        if bucket.plan.has_lifecycle and version.is_latest:
             written = version.last_modified
             if expires := expiration(bucket, self.key, self.stored.size, version.tags, written):
                 headers[EXPIRATION] = expires
+        if self._customer_key is not None:
+            headers |= sse.describe(version.encryption, self._customer_key)
         if version.extra:
-            headers |= self._state_headers()
+            mode, until, hold = version.lock
+            if mode is not None and self._allows("GetObjectRetention"):
+                headers |= Lock(mode, until).headers()
+            if hold is not None and self._allows("GetObjectLegalHold"):
+                headers |= Lock(hold=hold).headers()
         return headers
 
     def may_read_tags(self) -> bool:
@@ -150,18 +170,13 @@ class Readable:
 
     def _state_headers(self) -> dict[str, str]:
         version = self.version
-        headers = sse.describe(version.encryption, self._customer_key)
+        headers = sse.describe(version.encryption)
         if status := version.replication:
             headers["x-amz-replication-status"] = status
         if version.storage_class != "STANDARD" and (restore := version.tiering.restore_header):
             headers["x-amz-restore"] = restore
         if archive_status := version.tiering.archive_status:
             headers["x-amz-archive-status"] = archive_status
-        mode, until, hold = version.lock
-        if mode is not None and self._allows("GetObjectRetention"):
-            headers |= Lock(mode, until).headers()
-        if hold is not None and self._allows("GetObjectLegalHold"):
-            headers |= Lock(hold=hold).headers()
         return headers
 
     def _allows(self, operation: str) -> bool:
@@ -189,13 +204,15 @@ async def find(
     parameters = NO_PARAMETERS if version_id is None else Parameters(version_id=version_id)
     found = await authorization.authorize(store, who, operation, bucket, key, parameters)
     selected = existing(found, who, operation, version_id)
-    data_keys.check_customer_key(selected.version.encryption, customer_key)
     readable = Readable(who, key, selected, parameters, customer_key)
-    if assembles and swift_headers.is_manifest(selected.version.headers):
+    version = readable.version
+    if version.extra or customer_key is not None:
+        data_keys.check_customer_key(version.encryption, customer_key)
+    if assembles and swift_headers.is_manifest(version.headers):
         await readable.assemble(store)
-    if selected.version.storage_class == INTELLIGENT_TIERING and is_access and operation in _READS:
+    if version.storage_class == INTELLIGENT_TIERING and is_access and operation in _READS:
         await readable.count_read(store)
-    store.read_events.record(event, selected.bucket, key, readable.version)
+    store.read_events.record(event, readable.bucket, key, readable.version)
     return readable
 
 

@@ -58,15 +58,25 @@ async def _answer(
     call: Call, store: Store
 ) -> tuple[read.Readable, int, list[Header], ByteRange | None]:
     """Return the version, status, headers and the range to send; None is the whole version."""
-    is_plain = not call.query and call.headers.keys().isdisjoint(_SPECIAL)
+    is_plain = not call.query and _SPECIAL.isdisjoint(call.headers)
     number, key = (None, None) if is_plain else (_part_number(call), sse.key_of_read(call))
+    bucket, name, version_id = version_of(call)
     readable = await read.find(
-        store, call.who, *version_of(call), key, operation=call.operation.name
+        store, call.who, bucket, name, version_id, key, operation=call.operation.name
     )
-    headers = encoded_headers(readable.headers())
+    # Nothing that derives from an SSE-C key is cached.
+    headers = _cached_headers(readable) if key is None else encoded_headers(readable.headers())
     if is_plain:
         return readable, 200, headers, None
     return readable, *_special(call, readable.version, headers, number)
+
+
+def _cached_headers(readable: read.Readable) -> list[Header]:
+    """`Readable.headers` as bytes, rendered again only if the variable ones differ."""
+    version, variable = readable.version, readable.variable_headers()
+    if version.rendered is None or version.rendered[0] != variable:
+        version.rendered = variable, encoded_headers(readable.fixed_headers() | variable)
+    return version.rendered[1].copy()
 
 
 def _special(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import astuple
 
 import pytest
 
@@ -96,9 +97,13 @@ async def test_a_question_is_answered_alike_alone_and_in_company(versioned: Name
         ask(None, wants_version=False),
         Question(),
     ]
-    answers = [(await lookups._send([one]))[0] for one in alone]
-    current = await lookups._send(alone)
-    together = await lookups._send([*alone, ask("a", written.version_id)])
+
+    async def rows(questions: list[Question]) -> list[tuple]:
+        return [row for _, row in await lookups._send(questions)]
+
+    answers = [(await rows([one]))[0] for one in alone]
+    current = await rows(alone)
+    together = await rows([*alone, ask("a", written.version_id)])
 
     assert current == together[:-1]
     assert [row[10] for row in together] == [3, None, None, None, None, 2]
@@ -208,3 +213,12 @@ def test_version_ids_are_shown_as_they_are_read() -> None:
 
     assert wire.version_id(wire.shown(version, is_null=False)) == version
     assert wire.version_id(wire.shown(version, is_null=True)) == wire.NULL_ID
+
+
+async def test_a_look_up_and_locate_describe_extents_alike(space: Namespace) -> None:
+    await space.put("a", b"1")
+    version = (await space.look("a")).version
+
+    [located] = await space.store.lookups.locations(version)
+
+    assert [astuple(one) for one in version.locations] == [astuple(located)]

@@ -17,7 +17,7 @@ from objstore_core.base.io import bridge
 from objstore_core.base.isolation import PACKAGES
 
 # Calls of our own functions, for the root's key and for a user's.
-CALLS = {("PUT", "root"): 200, ("GET", "root"): 149, ("PUT", "user"): 215, ("GET", "user"): 164}
+CALLS = {("PUT", "root"): 187, ("GET", "root"): 127, ("PUT", "user"): 191, ("GET", "user"): 130}
 # Statements that PostgreSQL executes, including those inside functions.
 STATEMENTS = {"PUT": 4, "GET": 1}
 

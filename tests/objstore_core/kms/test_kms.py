@@ -136,6 +136,7 @@ def test_an_unreachable_provider_gives_503_and_loses_nothing(request, api, s3, b
         where = {"Bucket": bucket, "Key": "open"}
         where["UploadId"] = s3.create_multipart_upload(**where, **under(key))["UploadId"]
         part = {"PartNumber": 1, "ETag": s3.upload_part(**where, PartNumber=1, Body=b"x")["ETag"]}
+        assert read(s3, bucket, "k") == b"data"  # which must not cache its key
 
         with override(kms=outage):
             with refused(
