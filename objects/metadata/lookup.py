@@ -32,6 +32,8 @@ MAX_BATCH = 64
 # A turn of an idle loop takes microseconds. At 32 connections one turn makes batches of 14, four
 # make them so much larger that a GET or HEAD takes a tenth less CPU; twelve do no more.
 _TURNS = 4
+# Waiting for more would put all requests in one batch, and leave this process idle during it.
+_SEND_FROM = 8
 # What answers every question, what answers those about current versions, and what answers those
 # about no version.
 _ANY = b"SELECT * FROM find_any($1)"
@@ -83,7 +85,7 @@ class Lookups:
         # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
         self.screen: Screen | None = None
         self._asked: Coalescer[Question, _Answer] = Coalescer(
-            self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS
+            self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS, send_from=_SEND_FROM
         )
         # The last of each name and bucket: all would hold every state of a bucket's documents.
         self._standings: OrderedDict[tuple[str | None, str | None], _Standing] = OrderedDict()

@@ -8,6 +8,7 @@ turn.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from typing import Generic, TypeVar
@@ -25,6 +26,8 @@ class Coalescer(Generic[Item, Answer]):
     its caller alone. When `send` itself raises, every caller of the batch gets that.
 
     A batch lets `turns` turns of the loop pass before it goes: all whose time comes in them join.
+    Once `send_from` items wait, it goes at once, so that the database works on one part of the
+    requests while this process works on the other.
     """
 
     def __init__(
@@ -35,11 +38,13 @@ class Coalescer(Generic[Item, Answer]):
         lanes: int,
         max_waiting: int = 20_000,
         turns: int = 1,
+        send_from: float = math.inf,
     ) -> None:
         self._send = send
         self._max_batch = max_batch
         self._free = lanes
         self._turns = turns
+        self._send_from = send_from
         self._max_waiting = max_waiting
         # Python asks the kernel for the process's id each time it is asked for the running loop.
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -80,6 +85,8 @@ class Coalescer(Generic[Item, Answer]):
         try:
             while self._waiting:
                 for _ in range(self._turns):
+                    if self._waiting >= self._send_from:
+                        break
                     await asyncio.sleep(0)
                 if batch := self._take():
                     await self._carry(batch)

@@ -213,3 +213,19 @@ async def test_draining_ends_for_who_was_answered_a_moment_ago(road: Road) -> No
     await coalescer.drain()
 
     assert not coalescer._tasks
+
+
+async def test_enough_items_go_without_waiting_for_more(road: Road) -> None:
+    coalescer = Coalescer(road.send, max_batch=8, lanes=1, turns=20, send_from=2)
+    asked = []
+    for item in range(3):
+        asked.append(coalescer.ask(item))
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)
+    await road.until(1)
+
+    assert road.batches == [[0, 1]]
+    road.open(0)
+    await road.until(2)
+    road.open(1)
+    assert await asyncio.gather(*asked) == [0, 10, 20]
