@@ -3,6 +3,7 @@
 Each seed has buckets of its own, so many can follow each other on the same cells.
 """
 
+import difflib
 import random
 import threading
 import time
@@ -24,8 +25,11 @@ SELECT name FROM bucket b WHERE name = ANY (%s) AND namespace_may_write(id)
    AND NOT EXISTS (SELECT FROM bucket_document WHERE bucket_id = b.id AND kind = 'cell_role')
 """
 _COPY = """
-SELECT v.id, key, rank, is_latest, etag, tags, lock_hold, superseded_at
-FROM version v JOIN bucket b ON b.id = v.bucket_id WHERE b.name = %s ORDER BY v.id
+SELECT to_json(one)::text FROM (
+    SELECT key, rank, v.id, is_latest, is_marker, etag, tags, lock_hold, last_modified,
+           superseded_at
+    FROM version v JOIN bucket b ON b.id = v.bucket_id WHERE b.name = %s) one
+ORDER BY key, rank
 """
 _UNSETTLED = """
 SELECT bucket_name, cell, purpose, state, last_error FROM namespace_mirror m
@@ -57,6 +61,12 @@ def writable_at(cell, buckets):
     with suppress(psycopg.Error, OSError, KeyError):
         return {name for (name,) in cell.sql(_WRITABLE, list(buckets))}
     return set()
+
+
+def _difference(bucket, home, standby):
+    """The versions that differ, with their neighbours; empty if none does."""
+    copies = ([row for (row,) in cell.sql(_COPY, bucket)] for cell in (home, standby))
+    return "\n".join(difflib.unified_diff(*copies, home.name, standby.name, lineterm=""))
 
 
 class Campaign:
@@ -222,8 +232,8 @@ class Campaign:
                 return f"{bucket}: {roles}, not {wanted}"
             if bucket not in writable_at(by_name[home], [bucket]):
                 return f"{bucket} has no lease"
-            if standby and by_name[home].sql(_COPY, bucket) != by_name[standby].sql(_COPY, bucket):
-                return f"the copies of {bucket} differ"
+            if standby and (difference := _difference(bucket, by_name[home], by_name[standby])):
+                return f"the copy of {bucket} in {standby} differs from its home:\n{difference}"
         return ""
 
     def _victim(self):
