@@ -65,6 +65,13 @@ SELECT v.id, p.id, to_jsonb(p.superseded_at) #>> '{}' FROM version v, LATERAL (
     WHERE bucket_id = v.bucket_id AND key = v.key AND rank > v.rank ORDER BY rank LIMIT 1) p
 WHERE v.id = ANY (%s::uuid[])
 """
+_PREDECESSORS_OF_DELETED = """
+SELECT x.id, p.id, to_jsonb(p.superseded_at) #>> '{}'
+FROM unnest(%(ids)s::uuid[], %(keys)s::text[]) AS x (id, key),
+     recall_position(%(bucket)s, x.key, x.id) AS former_rank, LATERAL (
+    SELECT id, superseded_at FROM version
+    WHERE bucket_id = %(bucket)s AND key = x.key AND rank > former_rank ORDER BY rank LIMIT 1) p
+"""
 _POSITION_IN_SECOND = """
 SELECT count(*) FROM version WHERE bucket_id = %s AND key = %s AND rank > %s AND last_modified = %s
 """
@@ -101,6 +108,16 @@ def add_dates(rows: dict[str, Row]) -> None:
         row["dates"] = {id_: row["superseded_at"]} if row["superseded_at"] else {}
     for id_, predecessor, at in statements.rows(_PREDECESSORS, list(rows)) if rows else ():
         rows[str(id_)]["dates"][str(predecessor)] = at
+
+
+def dates_before_deleted(bucket_id: UUID, keys: dict[UUID, str]) -> dict[UUID, dict[str, str]]:
+    """For deleted versions, given with their keys: when each one's predecessor became noncurrent.
+
+    A copy that got a later version first has guessed that time, and no other item corrects it.
+    """
+    named = {"bucket": bucket_id, "ids": list(keys), "keys": list(keys.values())}
+    found = statements.rows(_PREDECESSORS_OF_DELETED, **named) if keys else []
+    return {id_: {str(predecessor): at} for id_, predecessor, at in found if at}
 
 
 def ordinal_of(bucket_id: UUID, row: Row) -> int:

@@ -154,8 +154,11 @@ class Sender:
                 # This cell's jobs did not know what was written at the home, which decides again.
                 by_job = tombstones.find(bucket_id, [(str(i.item_id), i.key) for i in absent])
                 absent = [i for i in absent if not by_job.get(str(i.item_id))]
+                dates = {}
             else:
                 items.add_dates(versions)
+                deleted = {i.item_id: i.key for i in absent if i.kind == i.VERSION}
+                dates = items.dates_before_deleted(bucket_id, deleted)
             with_null = items.keys_with_null_version(bucket_id, {item.key for item in absent})
             for row in versions.values() if self.merges else ():
                 row["ordinal"] = items.ordinal_of(bucket_id, row)
@@ -165,6 +168,7 @@ class Sender:
                 "key": i.key,
                 "kind": i.kind,
                 "has_no_null": i.key not in with_null,
+                "dates": dates.get(i.item_id),
             }
             for i in absent
         ]

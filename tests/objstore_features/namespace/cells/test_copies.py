@@ -85,6 +85,21 @@ def test_a_copy_has_the_noncurrent_dates_and_access_times_of_its_home(east, west
     east.wait(lambda: east.sql(reads, bucket) == west.sql(reads, bucket), "the access times")
 
 
+def test_a_version_that_is_overtaken_and_never_sent_still_dates_its_predecessor(east, west):
+    bucket, name = protected(west, east), f"key-{secrets.token_hex(4)}"
+    west.rest("POST", "kms-keys", json={"name": name})
+    put(west, bucket, "k")
+    wait_for_standby(bucket, west, east)
+    stuck = put(west, bucket, "k", ServerSideEncryption="aws:kms", SSEKMSKeyId=name)
+    time.sleep(1.1)  # dates are whole seconds
+    last = put(west, bucket, "k")
+    east.wait(lambda: east.sql("SELECT FROM version WHERE id = %s", last), "the last version")
+    west.s3.delete_object(Bucket=bucket, Key="k", VersionId=stuck)
+    wait_for_standby(bucket, west, east)
+    dates = f"SELECT id, superseded_at FROM version WHERE {OF_BUCKET} ORDER BY rank"
+    assert east.sql(dates, bucket) == west.sql(dates, bucket)
+
+
 def test_a_disabled_key_closes_the_standby_until_it_is_disabled_there_too(east, west):
     bucket, name = protected(west, east), f"key-{secrets.token_hex(4)}"
     for cell in (east, west):
