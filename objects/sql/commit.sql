@@ -324,7 +324,7 @@ BEGIN
     END IF;
 
     -- Deletes in buckets without versions: of each key the one there is. What is not there, the loop
-    -- answers for.
+    -- answers for. It also takes buckets with a mirror, whose tombstones depend on who deletes.
     IF items @> '[{"kind": "delete"}]' THEN
         FOR it IN
             WITH asked AS MATERIALIZED (
@@ -339,6 +339,7 @@ BEGIN
                 WHERE r.kind = 'delete' AND r.conditions IS NULL AND r.repeated IS NULL
                   AND free[r.ordinality] IS NOT FALSE AND holds[r.decision + 1]
                   AND versionings[r.decision + 1] = ''
+                  AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id OFFSET 0)
             ), gone AS (
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null

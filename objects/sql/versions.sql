@@ -169,6 +169,9 @@ BEGIN
     IF result.outcome IS NOT NULL THEN
         RETURN result;
     END IF;
+    IF versioning <> 'Enabled' AND conditions IS NULL THEN
+        PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
+    END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
         RETURN remove_version(old, moment);
@@ -224,6 +227,10 @@ BEGIN
           AND NOT (old.lock_mode = 'GOVERNANCE' AND coalesce((body ->> 'bypass')::boolean, false)) THEN
         result.outcome := 'locked';
         RETURN result;
+    END IF;
+    -- A replicated delete, which has an `identity`, means only the version that it found.
+    IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
+        PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN
         PERFORM set_config('objstore.bypass_governance', 'on', true);

@@ -1797,6 +1797,9 @@ BEGIN
     IF result.outcome IS NOT NULL THEN
         RETURN result;
     END IF;
+    IF versioning <> 'Enabled' AND conditions IS NULL THEN
+        PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
+    END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
         RETURN remove_version(old, moment);
@@ -1852,6 +1855,10 @@ BEGIN
           AND NOT (old.lock_mode = 'GOVERNANCE' AND coalesce((body ->> 'bypass')::boolean, false)) THEN
         result.outcome := 'locked';
         RETURN result;
+    END IF;
+    -- A replicated delete, which has an `identity`, means only the version that it found.
+    IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
+        PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN
         PERFORM set_config('objstore.bypass_governance', 'on', true);
@@ -2506,7 +2513,7 @@ BEGIN
     END IF;
 
     -- Deletes in buckets without versions: of each key the one there is. What is not there, the loop
-    -- answers for.
+    -- answers for. It also takes buckets with a mirror, whose tombstones depend on who deletes.
     IF items @> '[{"kind": "delete"}]' THEN
         FOR it IN
             WITH asked AS MATERIALIZED (
@@ -2521,6 +2528,7 @@ BEGIN
                 WHERE r.kind = 'delete' AND r.conditions IS NULL AND r.repeated IS NULL
                   AND free[r.ordinality] IS NOT FALSE AND holds[r.decision + 1]
                   AND versionings[r.decision + 1] = ''
+                  AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id OFFSET 0)
             ), gone AS (
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null
@@ -3402,6 +3410,9 @@ BEGIN
     IF result.outcome IS NOT NULL THEN
         RETURN result;
     END IF;
+    IF versioning <> 'Enabled' AND conditions IS NULL THEN
+        PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
+    END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
         RETURN remove_version(old, moment);
@@ -3457,6 +3468,10 @@ BEGIN
           AND NOT (old.lock_mode = 'GOVERNANCE' AND coalesce((body ->> 'bypass')::boolean, false)) THEN
         result.outcome := 'locked';
         RETURN result;
+    END IF;
+    -- A replicated delete, which has an `identity`, means only the version that it found.
+    IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
+        PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN
         PERFORM set_config('objstore.bypass_governance', 'on', true);
@@ -4111,7 +4126,7 @@ BEGIN
     END IF;
 
     -- Deletes in buckets without versions: of each key the one there is. What is not there, the loop
-    -- answers for.
+    -- answers for. It also takes buckets with a mirror, whose tombstones depend on who deletes.
     IF items @> '[{"kind": "delete"}]' THEN
         FOR it IN
             WITH asked AS MATERIALIZED (
@@ -4126,6 +4141,7 @@ BEGIN
                 WHERE r.kind = 'delete' AND r.conditions IS NULL AND r.repeated IS NULL
                   AND free[r.ordinality] IS NOT FALSE AND holds[r.decision + 1]
                   AND versionings[r.decision + 1] = ''
+                  AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id OFFSET 0)
             ), gone AS (
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null

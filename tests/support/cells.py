@@ -313,6 +313,10 @@ def read(s3, bucket, key, **options):
         return error.response["Error"]["Code"]
 
 
+def keys_of(cell, bucket):
+    return [one["Key"] for one in cell.patient.list_object_versions(Bucket=bucket)["Versions"]]
+
+
 def fail_over(source, at, *buckets, **options):
     """Only these buckets, so that other tests' stay where they are."""
     body = {"buckets": buckets, **options}

@@ -26,7 +26,11 @@ class Table(NamedTuple):
 TABLES = {
     # In a merge, a job's expiry yields to the home. A copy takes it like any other delete.
     "namespace_tombstone": Table(
-        "id", "lock_until, hold_changed_at, created", "NOT (is_expiry AND %(merges)s)"
+        "id",
+        "lock_until, hold_changed_at, created",
+        "NOT (is_expiry AND %(merges)s)",
+        # The tombstone of a key has the time of its last delete.
+        "DO UPDATE SET created = excluded.created WHERE own.created < excluded.created",
     ),
     "replication_tombstone": Table("id", "key_digest, marker"),
     ACCESS: Table(

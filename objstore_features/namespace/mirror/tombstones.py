@@ -1,4 +1,4 @@
-"""The record of deleted versions, which a trigger writes and the journal keeps (sql/merge.sql).
+"""The record of deleted versions, which commits write and the journal keeps (sql/merge.sql).
 
 Only a tombstone shows that a version was deleted. That one copy lacks it shows nothing.
 """
@@ -25,6 +25,7 @@ _VERDICTS = """
 SELECT sent.id, mirror_stays_deleted(sent, %s::timestamptz)
 FROM jsonb_populate_recordset(NULL::version, %s::jsonb) sent
 """
+# Without `is_null`: the commit applies a key's tombstone, because it gives the version its own.
 _LOCK_COLUMNS = ("id", "key", "lock_mode", "lock_until", "lock_hold", "hold_changed_at")
 # They stay while any copy of their bucket is out of step, however long that takes.
 _PRUNE = """

@@ -27,6 +27,38 @@ BEGIN
 END
 $$;
 
+-- A client's delete also applies to what only another copy has so far. Without `the_id`, that is every null
+-- version of the key from before `moment`, since their ids are not known here.
+CREATE OR REPLACE FUNCTION mirror_cover_unseen(the_bucket uuid, the_key text, the_id uuid, moment timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    tombstone uuid;
+BEGIN
+    PERFORM FROM namespace_mirror WHERE bucket_id = the_bucket LIMIT 1;
+    IF NOT FOUND OR current_operation() = 'lifecycle' THEN
+        RETURN;
+    ELSIF the_id IS NULL THEN
+        INSERT INTO namespace_tombstone AS t (id, bucket_id, created)
+        VALUES (tombstone_key(the_bucket, the_key), the_bucket, moment)
+        ON CONFLICT (id) DO UPDATE SET created = excluded.created WHERE t.created < excluded.created;
+        RETURN;
+    ELSIF the_id = (SELECT id FROM null_version(the_bucket, the_key)) THEN
+        RETURN;  -- no client deletes it under that id
+    END IF;
+    tombstone := tombstone_id(the_bucket, the_key, the_id);
+    INSERT INTO namespace_tombstone (id, bucket_id) VALUES (tombstone, the_bucket) ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        UPDATE namespace_tombstone SET is_expiry = false WHERE id = tombstone AND is_expiry;
+    ELSIF (SELECT versioning = 'Enabled' FROM bucket WHERE id = the_bucket) THEN
+        -- The change feed has no entry for it. In other buckets, a merge would take the item for a write that
+        -- replaced the key's null version.
+        INSERT INTO namespace_pending (mirror_id, item_id, kind, key)
+        SELECT id, the_id, 'version', the_key FROM namespace_mirror
+        WHERE bucket_id = the_bucket AND purpose IN ('standby', 'move') ON CONFLICT DO NOTHING;
+    END IF;
+END
+$$;
+
 -- Keeps the other copy from offering a version again.
 CREATE OR REPLACE FUNCTION mirror_decline(sent version) RETURNS void LANGUAGE sql AS $$
     INSERT INTO namespace_tombstone (id, bucket_id)
@@ -54,7 +86,12 @@ LANGUAGE sql AS $$
     SELECT NOT (mirror_has_new_hold(sent, t.hold_changed_at, unsent_since)
                 OR (sent.lock_until > greatest(t.lock_until, clock_timestamp())
                     OR sent.lock_mode = 'COMPLIANCE' AND sent.lock_until > clock_timestamp()) IS TRUE)
-    FROM namespace_tombstone t WHERE t.id = tombstone_id(sent.bucket_id, sent.key, sent.id)
+    FROM (
+        SELECT *, false AS is_of_key FROM namespace_tombstone WHERE id = tombstone_id(sent.bucket_id, sent.key, sent.id)
+        UNION ALL
+        SELECT *, true FROM namespace_tombstone
+        WHERE sent.is_null AND id = tombstone_key(sent.bucket_id, sent.key) AND (sent.last_modified < created) IS TRUE
+    ) t ORDER BY is_of_key LIMIT 1
 $$;
 
 -- A hold on either side wins. So does the stronger retention: compliance before governance, then the longer.

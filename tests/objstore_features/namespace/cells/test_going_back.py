@@ -5,8 +5,10 @@ import secrets
 import pytest
 
 from tests.support.cells import (
+    cut,
     error_code,
     fail_over,
+    keys_of,
     move,
     protected,
     put,
@@ -31,10 +33,6 @@ def new_tenant_with_bucket(directory, home):
     s3.create_bucket(Bucket=name)
     s3.put_object(Bucket=name, Key="k", Body=b"data")
     return s3, name
-
-
-def keys_of(cell, bucket):
-    return [one["Key"] for one in cell.patient.list_object_versions(Bucket=bucket)["Versions"]]
 
 
 def test_a_restore_takes_back_only_what_no_other_cell_has_a_part_in(east, west):
@@ -135,8 +133,11 @@ def test_a_delete_at_the_new_home_survives_its_rebuild(east, west):
     put(west, bucket, "kept")
     erased = put(west, bucket, "erased")
     wait_for_standby(bucket, west, east)
-    west.store.stop()
+    with cut(east):
+        unsent = put(west, bucket, "unsent")
+        west.store.stop()
     fail_over(west, east, bucket)
+    east.patient.delete_object(Bucket=bucket, Key="unsent", VersionId=unsent)
     east.patient.delete_object(Bucket=bucket, Key="erased", VersionId=erased)
     east.rebuild()
     assert "gone back in time" in east.rest("POST", "access-keys", 503, json={}).text

@@ -1,6 +1,7 @@
 """What a former home brings to the new one after a failover, and what it must not."""
 
 import json
+import secrets
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -10,18 +11,21 @@ import pytest
 from tests.support.cells import (
     cut,
     fail_over,
+    keys_of,
     protected,
     put,
     read,
     wait_for_standby,
     wait_until_connected,
+    wait_until_moved,
 )
 
 pytestmark = pytest.mark.cluster
 
 DUE = json.dumps({"x-delete-at": "1700000000"})
 SWEEP = "SELECT owe('delete_at', '')"
-MARKERS = "SELECT FROM version v JOIN bucket b ON b.id = bucket_id WHERE name = %s AND is_marker"
+VERSIONS = "SELECT FROM version v JOIN bucket b ON b.id = bucket_id WHERE name = %s"
+MARKERS = f"{VERSIONS} AND is_marker"
 
 
 def hold(cell, bucket, key, status):
@@ -91,6 +95,66 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
     east.rest("DELETE", "namespace/notices")
     assert bucket not in east.problems()
     assert east.sql("SELECT FROM audit WHERE action = 'namespace.notice' AND subject = %s", bucket)
+
+
+def test_a_version_that_is_deleted_before_it_arrives_stays_deleted_unless_locked(east, west):
+    bucket = protected(west, east, ObjectLockEnabledForBucket=True)
+    with cut(east, west):
+        ids = {key: put(west, bucket, key) for key in ("deleted", "held", "retained", "unmatched")}
+        hold(west, bucket, "held", "ON")
+        retain(west, bucket, "retained", "GOVERNANCE", 1)
+        fail_over(west, east, bucket)
+        for key, id_ in ids.items():
+            condition = {"IfMatch": '"other"'} if key == "unmatched" else {}
+            east.patient.delete_object(Bucket=bucket, Key=key, VersionId=id_, **condition)
+        new = put(east, bucket, "deleted-west")
+        west.s3.delete_object(Bucket=bucket, Key="deleted-west", VersionId=new)
+    wait_until_connected(east, west)
+    wait_for_standby(bucket, east, west)
+    assert keys_of(east, bucket) == ["held", "retained", "unmatched"]
+    assert all(f"{bucket}/{key}" in east.problems() for key in ("held", "retained"))
+    east.rest("DELETE", "namespace/notices")
+
+
+def test_deleting_a_null_version_covers_the_earlier_ones_that_have_not_arrived(east, west):
+    buckets = plain, suspended = west.bucket(), west.bucket()
+    west.s3.put_bucket_versioning(Bucket=suspended, VersioningConfiguration={"Status": "Suspended"})
+    name = f"key-{secrets.token_hex(4)}"
+    west.rest("POST", "kms-keys", json={"name": name})
+    for bucket in buckets:
+        put(west, bucket, "replaced")
+        # The move cannot end while east lacks the key.
+        put(west, bucket, "stuck", ServerSideEncryption="aws:kms", SSEKMSKeyId=name)
+        west.rest("POST", f"buckets/{bucket}/move", json={"cell": "east"})
+    east.wait(lambda: all(east.sql(VERSIONS, one) for one in buckets), "the copies")
+    with cut(east, west):
+        for bucket in buckets:
+            west.s3.delete_object(Bucket=bucket, Key="stuck")
+            for key in ("replaced", "new", "by-id", "kept"):
+                put(west, bucket, key)
+        time.sleep(1)  # so that the deletes are later
+        assert fail_over(west, east, *buckets, include_incomplete=True)["buckets"] == 2
+        for bucket in buckets:
+            east.patient.delete_object(Bucket=bucket, Key="by-id", VersionId="null")
+            for key in ("replaced", "new", "rewritten"):
+                east.s3.delete_object(Bucket=bucket, Key=key)
+            put(west, bucket, "rewritten")
+        # As after a rebuild, only the tombstones tell of the deletes.
+        pending = """FROM namespace_pending WHERE mirror_id IN (
+                     SELECT id FROM namespace_mirror WHERE bucket_name IN (%s, %s))"""
+        east.wait(lambda: ("rewritten",) in east.sql(f"SELECT key {pending}", *buckets), "the feed")
+        east.sql(f"DELETE {pending}", *buckets)
+    wait_until_connected(east, west)
+    for bucket in buckets:
+        wait_until_moved(bucket, west, east)
+    assert [keys_of(east, plain), keys_of(east, suspended)] == [["kept", "rewritten"]] * 2
+
+    # Without a mirror, nothing can arrive.
+    count = "SELECT count(*) FROM namespace_tombstone"
+    before = east.sql(count)
+    east.s3.delete_object(Bucket=plain, Key="kept")
+    east.s3.delete_object(Bucket=plain, Key="absent")
+    assert east.sql(count) == before
 
 
 def test_expiry_in_one_cell_hides_no_write_of_the_other(east, west):
