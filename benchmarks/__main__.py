@@ -39,6 +39,12 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument("--full", action="store_true", help=f"also run {', '.join(FULL)}")
     parser.add_argument("--yardsticks", action="store_true", help="compare with peers (default)")
+    parser.add_argument(
+        "--sustained-s",
+        type=float,
+        default=300,
+        help="seconds of each sustained load; 0 skips them",
+    )
     options = parser.parse_args()
     if min(options.runs, options.conc, options.seconds) <= 0:
         parser.error("--runs, --conc and --seconds must be above 0")
@@ -75,12 +81,18 @@ def _compare(options: argparse.Namespace) -> int:
 def main() -> int:
     """Run the benchmarks and return the exit status."""
     options = _options()
+    has_own_store = not options.home
     with ExitStack() as cleanup:
         options.home = options.home or cleanup.enter_context(own_store()).home
         statuses = [_compare(options)]
         for module in FULL if options.full else ():
             command = [sys.executable, "-m", module, "--home", str(options.home)]
             statuses.append(subprocess.run(command, check=False).returncode)
+    if has_own_store and options.sustained_s > 0:
+        command = [sys.executable, "-m", "benchmarks.sustained", f"--conc={options.conc}"]
+        command += [f"--seconds={options.sustained_s}"]
+        command += [] if PEERS["minio"] in options.peers else ["--alone"]
+        statuses.append(subprocess.run(command, check=False).returncode)
     return int(any(statuses))
 
 

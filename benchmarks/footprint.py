@@ -6,11 +6,10 @@ import argparse
 import asyncio
 import os
 import statistics
-import sys
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
@@ -20,6 +19,7 @@ import psycopg
 from benchmarks import processes
 from benchmarks.client import UNSIGNED, Access, Connection, Fault, Signer, once
 from benchmarks.own_store import own_store, wait_until_idle
+from benchmarks.peers import PEERS
 from benchmarks.s3 import MIB, table_row
 from tests.support.accounts import patient_client
 from tests.support.local_store import LocalStore
@@ -58,22 +58,26 @@ def total_mib(home: Path) -> float:
     return total / MIB
 
 
-def idle_report(home: Path, idle_s: float) -> str:
-    """CPU time of the start and of idling, and the memory afterwards with its spread."""
-    wait_until_idle(home)
-    start_s = processes.cpu_by_role(home).total()
+def idle_report(home: Path, idle_s: float, peer: Path | None = None, watch_s: float = 60) -> str:
+    """Memory, processes and CPU over `watch_s`, after `idle_s`. `peer` is MinIO's directory."""
     time.sleep(idle_s)
-    idle_cpu_s = processes.cpu_by_role(home).total() - start_s
-    totals = []
-    for _ in range(SAMPLES):
+    homes = {"objstore": home} | ({"MinIO": peer} if peer else {})
+    began = time.monotonic()
+    cpu_s = {name: processes.cpu_by_role(path).total() for name, path in homes.items()}
+    samples: dict[str, list[tuple[float, int]]] = {name: [] for name in homes}
+    for _ in range(max(SAMPLES, int(watch_s / SAMPLE_EVERY_S))):
         time.sleep(SAMPLE_EVERY_S)
-        totals.append(total_mib(home))
-    return (
-        f"{memory_table(home)}\n\n"
-        f"Idle: {statistics.median(totals):.0f} MiB ({min(totals):.0f} to {max(totals):.0f} in"
-        f" {SAMPLES} samples). CPU: {start_s:.1f} s for the first start, {idle_cpu_s:.1f} s in"
-        f" {idle_s:.0f} idle seconds."
-    )
+        for name, path in homes.items():
+            samples[name].append((total_mib(path), len(processes.of_home(path))))
+    lines = [memory_table(home), ""]
+    for name, path in homes.items():
+        share = (processes.cpu_by_role(path).total() - cpu_s[name]) / (time.monotonic() - began)
+        sizes, counts = zip(*samples[name], strict=True)
+        lines.append(
+            f"{name}: {statistics.median(sizes):.0f} MiB ({min(sizes):.0f} to {max(sizes):.0f}),"
+            f" {statistics.median(counts):.0f} processes, {share:.1%} of a core."
+        )
+    return "\n".join(lines)
 
 
 def peak_under_load_mib(store: LocalStore) -> float:
@@ -139,7 +143,9 @@ def main() -> None:
     """Start a store and print both tables."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.footprint", description=__doc__)
     parser.add_argument("--objects", type=int, default=20_000, help="0 measures only memory")
-    parser.add_argument("--idle-s", type=float, default=100, help="until pools have shrunk")
+    parser.add_argument("--idle-s", type=float, default=200, help="until workers have exited")
+    parser.add_argument("--watch-s", type=float, default=60, help="how long to measure")
+    parser.add_argument("--minio", action="store_true", help="also measure an idle MinIO")
     parser.add_argument("--small", action="store_true", help="deploy/small.yaml on one drive")
     parser.add_argument("--load", action="store_true", help="also the peak during transfers")
     options = parser.parse_args()
@@ -147,8 +153,9 @@ def main() -> None:
         parser.error("--objects and --idle-s must not be negative")
     settings = {"OBJSTORE_CONFIG": str(REPOSITORY / "deploy/small.yaml")} if options.small else {}
     with own_store(settings, has_one_drive=options.small) as store:
-        store.wait_for_console()
-        sys.stdout.write(idle_report(store.home, options.idle_s) + "\n\n")
+        with PEERS["minio"].serving() if options.minio else nullcontext() as minio:
+            peer = minio.directory if minio else None
+            print(idle_report(store.home, options.idle_s, peer, options.watch_s), end="\n\n")
         if options.objects:
             print(database_table(store.access, store.database_url, options.objects))
         if options.load:

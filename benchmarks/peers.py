@@ -173,13 +173,19 @@ class Peer:
     @contextmanager
     def running(self) -> Iterator[Access]:
         """Install the peer if needed and run it. Its data is deleted afterwards."""
+        with self.serving() as server:
+            yield server.access
+
+    @contextmanager
+    def serving(self) -> Iterator[Server]:
+        """The same, for callers that need its directory."""
         prefix = INSTALLED / self.package
         if failure := programs.fetch(prefix, [self.package]):
             raise PeerUnavailable(failure)
         with ExitStack() as cleanup:
             server = Server(prefix, cleanup)
             self.start(server)
-            yield server.access
+            yield server
 
 
 PEERS = {
