@@ -46,6 +46,7 @@ nav:
   - Comparison: comparison.md
   - Set up:
       - sizing.md
+      - idle.md
       - how-to/small-host.md
       - apply.md
       - how-to/cluster.md

@@ -38,6 +38,7 @@ from objstore_core.base.errors import (
     UnknownOutcome,
 )
 from objstore_core.base.io import progress
+from objstore_core.django_helpers.idle_connections import IdleConnections
 from objstore_core.kms.keyring import Keyring
 from objstore_core.tenants.keyring import keyring
 from storage_nodes.segments import Segments as DriveSegments
@@ -56,7 +57,7 @@ class Store:
     """Everything a verb needs, one per process."""
 
     __slots__ = (
-        "_asking", "_control", "_threads", "access_logs", "commits", "config", "intake",
+        "_asking", "_control", "_orm", "_threads", "access_logs", "commits", "config", "intake",
         "keyring", "lanes", "limiter", "lookups", "read_events", "reads", "recent", "segments",
         "select_workers",
     )  # fmt: skip
@@ -88,6 +89,7 @@ class Store:
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
         self._control = ThreadPoolExecutor(_CONTROL_THREADS, "control")
         self._asking = ThreadPoolExecutor(_ASKING_THREADS, "asking")
+        self._orm = IdleConnections()
         self.intake = Intake(
             segments,
             self._threads,
@@ -185,6 +187,7 @@ class Store:
         return await self._aside(self._asking, partial(verb, *args, **kwargs))
 
     async def _aside(self, threads: Executor, verb: Callable[[], T]) -> T:
+        @self._orm.in_use()
         def run() -> T:
             close_old_connections()
             try:
@@ -201,3 +204,5 @@ class Store:
                 )
         except TimeoutError as why:
             raise UnknownOutcome() from why
+        finally:
+            self._orm.close_later()

@@ -101,7 +101,10 @@ def beat(arguments: argparse.Namespace) -> None:
 def dispatcher(arguments: argparse.Namespace) -> None:
     """Sends due jobs to Celery and monitors nodes and drives."""
     os.nice(BACKGROUND_NICE // 2)
-    _become("objstore_site.manage", "dispatch")
+    with_beat = getattr(arguments, "with_beat", False)
+    if with_beat:
+        announce(config(), "beat")
+    _become("objstore_site.manage", "dispatch", *(["--with-beat"] if with_beat else []))
 
 
 def metrics(arguments: argparse.Namespace) -> None:
@@ -163,6 +166,8 @@ def build_parser() -> argparse.ArgumentParser:
             one.add_argument(
                 "--with-metrics", action="store_true", help="also serve this home's metrics port"
             )
+        if name == "dispatcher":
+            one.add_argument("--with-beat", action="store_true", help="also queue periodic jobs")
         if name == "node":
             one.add_argument("node", nargs="?", default="", help="short for --number or --name")
             one.add_argument("--number", type=int, default=1, help="node number on this host")

@@ -10,6 +10,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator
+from datetime import datetime
+
+from django.db import DatabaseError
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupError, BackupToolFailed, StoreError
@@ -56,6 +59,15 @@ def archive_new_wal(check: Check, *, wait_s: float = 0) -> None:
             if _is_database_disk_low():
                 end_chain(primary, f"The database's disk is nearly full, and: {error}")
             raise
+
+
+def archive_until(moment: datetime) -> None:
+    """Try to make a recent time restorable, since an idle store archives only every ten minutes."""
+    try:
+        if BackupState.objects.exclude(chain="").filter(archived__lt=moment).exists():
+            archive_new_wal(lambda: None, wait_s=30)
+    except (StoreError, OSError, DatabaseError) as error:
+        log.warning("The latest WAL was not archived", extra={"why": str(error)})
 
 
 def begin_chain(primary: Primary) -> str:

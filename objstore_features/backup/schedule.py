@@ -49,6 +49,14 @@ def tick(check: Check) -> None:
         chain_test.run(check)
 
 
+def has_work() -> bool:
+    """Whether a base backup or a restore test is due."""
+    if not effective().enabled:
+        return False
+    state, now = BackupState.load(), statements.one("SELECT now()")
+    return is_due(state, now) or chain_test.is_due(state, now)
+
+
 def is_due(state: BackupState, now: datetime) -> bool:
     """Whether to take a base backup now."""
     settings = effective()

@@ -11,14 +11,15 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from importlib import import_module
+from typing import Any
 
 import uvicorn
 from django.db import Error as DatabaseError
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from objstore_core.base import namespace
+from objstore_core.base import activation, namespace
 from objstore_core.base.config import Config
-from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.errors import StoreError
 from objstore_core.base.io import bridge, descriptors
 from objstore_core.base.observability import metrics
 from objstore_core.base.tls import server_context
@@ -39,6 +40,13 @@ class Connection(H11Protocol):
 
     uvicorn's httptools protocol would not limit headers, and drops the body after `Upgrade: h2c`.
     """
+
+    idle: activation.IdleTimer | None = None
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        if self.idle is not None:
+            self.idle.touch()  # before the TLS handshake
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -87,26 +95,26 @@ def serve_console(config: Config) -> None:
             access_log=False,
         )
     )
-    sockets = _listen(config.console.host, config.console.port)
-    sockets += listeners.ipv6_sockets(config, config.console.port)
+    sockets = activation.sockets or listeners.open_for(config, "console")
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, server.handle_exit)
     try:
         bridge.run(application.follow_namespace())
         background = [application.history.run(), _keep_following(application.follow_namespace)]
+        if activation.sockets:
+            background.append(_exit_when_idle(server, config.cluster.idle_s))
         bridge.run(_serve(server, sockets, config, background))
     finally:
         application.close()
 
 
-def _listen(host: str, port: int) -> list[socket.socket]:
-    """A socket for each address of the host; `*` stands for all interfaces."""
-    name = None if host in ("", "*") else host.strip("[]")
-    try:
-        found = socket.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-        return [socket.create_server(address, family=family) for family, *_, address in set(found)]
-    except OSError as error:
-        raise ConfigurationError(f"cannot listen on {host}:{port}: {error}") from error
+async def _exit_when_idle(server: uvicorn.Server, idle_s: float) -> None:
+    Connection.idle = idle = activation.IdleTimer(idle_s)
+    state = server.server_state
+    await idle.close_when_idle(
+        lambda: server.servers, lambda: bool(not server.started or state.connections or state.tasks)
+    )
+    server.should_exit = True
 
 
 async def _serve(

@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
@@ -18,6 +19,7 @@ from pathlib import Path
 from time import monotonic
 
 from objstore_core.base import backoff
+from objstore_site.local.fork_server import Forked
 from objstore_site.local.interpreter import Process, Starter
 
 FIRST_BACKOFF_S = 0.5
@@ -57,6 +59,14 @@ class Child:
         """Shorten the log of the process while it runs."""
         if shorten(self.log, most):
             self.log_offset = 0
+
+    def launch(self) -> None:
+        """Put it into service."""
+        self.start()
+
+    def descriptors(self) -> list[socket.socket]:
+        """The sockets that become readable when it needs the runner's attention."""
+        return self.process.descriptors() if isinstance(self.process, Forked) else []
 
     def start(self) -> None:
         """Start it, its output to its log."""

@@ -31,6 +31,7 @@ from types import FrameType
 
 from setproctitle import setproctitle
 
+from objstore_core.base import activation
 from objstore_site.local import adoption, privileges
 from objstore_site.local.interpreter import Interpreter, Process
 
@@ -53,14 +54,11 @@ LOADED = (
     "celery.worker.consumer",
     "celery.apps.worker",
     "kombu.transport.redis",
-    "workers.runtime.beat",
     "workers.runtime.scaling",
     "workers.runtime.watchdog",
-    "objstore_site.console.web",
-    "objstore_site.wsgi",
-    "objstore_site.urls",  # Celery loads it too, for Django's system checks
 )
 _MOST_BYTES = 64 << 10
+_MAX_DESCRIPTORS = 64
 _LOAD_REST = b"load"
 
 
@@ -87,6 +85,10 @@ class Forked:
         """SIGTERM, unless it has ended."""
         if self.poll() is None:
             os.kill(self.pid, signal.SIGTERM)
+
+    def descriptors(self) -> list[socket.socket]:
+        """The socket that becomes readable when it exits."""
+        return [self._news] if self.returncode is None else []
 
     def _hear(self, *, within_s: float | None) -> int | None:
         if self.returncode is None:
@@ -125,7 +127,7 @@ class ForkServer:
         return self._orders
 
     def load_rest(self, *, wait: bool) -> None:
-        """Let it load what the workers and the console share. It forks nothing meanwhile."""
+        """Let it load what the workers share. It forks nothing meanwhile."""
         orders, self._wants_rest = self.begin(), True
         ours, theirs = socket.socketpair()
         with ours, suppress(OSError):  # the next `start` reports that it has died
@@ -134,16 +136,26 @@ class ForkServer:
             if wait:
                 ours.recv(1)
 
-    def start(self, command: Sequence[str], log: Path, *handover: int) -> Forked:
+    def start(
+        self,
+        command: Sequence[str],
+        log: Path,
+        *handover: int,
+        sockets: Sequence[socket.socket] = (),
+    ) -> Forked:
         """The same as `Interpreter.start`, once everything is loaded.
 
         Given the descriptor of a `handover` socket, the child waits there to be adopted.
+        It finds `sockets` in `activation.sockets`.
         """
         orders = self.begin()
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        order = json.dumps({"command": list(command), "log": str(log)}).encode()
+        order = json.dumps(
+            {"command": list(command), "log": str(log), "sockets": len(sockets)}
+        ).encode()
+        passed = [*handover, *(one.fileno() for one in sockets)]
         with theirs, suppress(OSError):  # nobody there: heard at once
-            socket.send_fds(orders, [order], [theirs.fileno(), *handover])
+            socket.send_fds(orders, [order], [theirs.fileno(), *passed])
         if born := ours.recv(_MOST_BYTES):
             return Forked(int(born), ours)
         assert self._process is not None
@@ -242,7 +254,7 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
     dying_with_us = privileges.dying_with(os.getpid(), signal.SIGTERM)
     signal.signal(signal.SIGCHLD, tell_deaths)
     while True:
-        order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, 2)
+        order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, _MAX_DESCRIPTORS)
         if not order:
             return []
         if order == _LOAD_REST:
@@ -269,6 +281,9 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
         line.close()
     told = json.loads(order)
     _settle(orders, Path(told["log"]))
+    for _ in range(told["sockets"]):
+        activation.sockets.insert(0, socket.socket(fileno=lines.pop()))
+        activation.sockets[0].set_inheritable(False)
     if len(lines) > 1:
         adoption.leave_parent(socket.socket(fileno=lines[1]))
     return list(told["command"])

@@ -5,15 +5,20 @@ Here: the list, in the order of starting. Not here: starting anything.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import socket
+from collections.abc import Callable, Sequence
+from functools import cached_property, partial
 from pathlib import Path
 
+from objstore_core.base import activation
 from objstore_core.base.config import Config, environment
 from objstore_site.local.child import Child
 from objstore_site.local.fork_server import ForkServer, Independent
 from objstore_site.local.home import Home
 from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.marks import MARK
+from objstore_site.local.on_demand import OnDemand, WithSockets
+from objstore_site.processes import listeners
 from objstore_site.processes.safety import JOURNAL_WORKERS
 from objstore_site.running import Servers
 
@@ -40,6 +45,7 @@ class Plan:
     """The processes of one store."""
 
     def __init__(self, config: Config, home: Home, servers: Servers) -> None:
+        self._config = config
         self._home = home
         self._nodes = config.cluster.nodes
         self._has_swift = config.swift.port is not None
@@ -73,26 +79,55 @@ class Plan:
 
     def doors(self) -> list[Child]:
         """What a client waits for, and who tells it where the drives are."""
-        apis = ["gateway", "swift"] if self._has_swift else ["gateway"]
-        return [
-            *(self._serving(role, DOORS, self._independent(), role) for role in apis),
-            self._serving("dispatcher", DOORS, self.fork_server, "dispatcher"),
-        ]
+        children = [self._serving("gateway", DOORS, self._independent(), "gateway")]
+        if self._has_swift:
+            children.append(self._server("swift", self._independent()))
+        waking = WithSockets(self.fork_server, [end for end, _ in self._wake_ups.values()])
+        return [*children, self._serving("dispatcher", DOORS, waking, "dispatcher", "--with-beat")]
 
     def background(self) -> list[Child]:
         """Everything that may come a second later."""
         return [
-            self._serving("worker", WORK, self.fork_server, *STORAGE),
-            self._serving("worker-external", WORK, self.fork_server, *EXTERNAL),
-            self._serving("worker-journal", WORK, self.fork_server, *JOURNAL),
-            self._serving("beat", DOORS, self.fork_server, "beat"),
-            self._serving("console", DOORS, self.fork_server, "console"),
-            self._serving("metrics", DOORS, self.fork_server, "metrics"),
+            self._worker("worker-journal", "journal", JOURNAL),
+            self._worker("worker", "storage", STORAGE),
+            self._worker("worker-external", "external", EXTERNAL),
+            self._server("console", self.fork_server),
+            self._server("metrics", self.fork_server),
         ]
 
     def cell_port(self) -> Child:
         """Only for a store that has joined a namespace."""
         return self._serving("cell", DOORS, self.fork_server, "cell")
+
+    @cached_property
+    def _wake_ups(self) -> dict[str, tuple[socket.socket, socket.socket]]:
+        """For each worker pool, the dispatcher's and the runner's end of a socket pair."""
+        pools = activation.WORKER_POOLS if self._config.cluster.idle_s else ()
+        return {pool: socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM) for pool in pools}
+
+    def _worker(self, name: str, pool: str, role: Sequence[str]) -> Child:
+        child = self._serving(name, WORK, self.fork_server, *role)
+        return self._on_demand(child, "worker", lambda: [self._wake_ups[pool][1]])
+
+    def _server(self, role: str, starter: Starter) -> Child:
+        child = self._serving(role, DOORS, starter, role)
+        return self._on_demand(child, role, partial(listeners.open_for, self._config, role))
+
+    def _on_demand(
+        self, child: Child, role: str, open_sockets: Callable[[], list[socket.socket]]
+    ) -> Child:
+        if not self._config.cluster.idle_s:
+            return child
+        return OnDemand(
+            name=child.name,
+            command=child.command,
+            starter=WithSockets(self.fork_server, []),
+            log=child.log,
+            stop_order=child.stop_order,
+            may_shrink=True,
+            role=role,
+            open_sockets=open_sockets,
+        )
 
     def _independent(self) -> Starter:
         return Independent(self.fork_server, self._fresh)

@@ -69,6 +69,7 @@ TUNING = {
     "autovacuum_naptime": "15s",
     "autovacuum_vacuum_cost_limit": "1000",
     "max_worker_processes": "4",
+    "max_logical_replication_workers": "0",  # saves the launcher's process
     "max_parallel_workers_per_gather": "0",
     "timezone": "UTC",
     "log_timezone": "UTC",

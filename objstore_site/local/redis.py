@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 from pathlib import Path
 from urllib.parse import quote
 
 import psutil
-import redis
 
 from objstore_core.base.config import environment
 from objstore_core.base.io.files import replace_durably
@@ -100,6 +100,7 @@ class EmbeddedRedis:
             "daemonize": "no",
             "save": "",
             "appendonly": "no",
+            "hz": "4",  # wake-ups a second while it is idle
             "databases": "64",
             "logfile": str(self.log) if self.log else "",
         }
@@ -134,8 +135,13 @@ class EmbeddedRedis:
         return text.strip().rpartition("\n")[2] or "it logged nothing"
 
     def _answers(self) -> bool:
+        """Without the client library, which would stay in the runner's memory."""
         try:
-            with redis.Redis.from_url(self.url(), socket_timeout=5) as client:
-                return bool(client.ping())
-        except (redis.exceptions.RedisError, OSError):
+            with socket.socket(socket.AF_UNIX) as client:
+                client.settimeout(5)
+                client.connect(str(self.socket))
+                client.sendall(b"PING\r\n")
+                # It answers only after it has opened all its ports.
+                return client.recv(64).startswith((b"+PONG", b"-NOAUTH"))
+        except OSError:
             return False

@@ -13,6 +13,7 @@ import os
 import re
 import select
 import signal
+import socket
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -33,6 +34,7 @@ from objstore_site.local.complaint import Complaint, RestartNeeded
 from objstore_site.local.drives import remembered_drives, validate_drives
 from objstore_site.local.durability import describe_service
 from objstore_site.local.home import Home
+from objstore_site.local.on_demand import AvailableRoles
 from objstore_site.local.plan import NODES, Plan
 from objstore_site.local.ports import refuse_taken_ports
 from objstore_site.local.servers import LocalServers
@@ -60,6 +62,8 @@ DEATHS_BEFORE_READY = 3
 ORPHANS_GRACE_S = 1.0
 STOP_WITHIN_S = 30.0
 LOOK_EVERY_S = 0.5
+# A single store hears of exits and demand at once, and polls only for logs and a namespace.
+IDLE_LOOK_EVERY_S = 2.0
 
 
 class StopRequested(BaseException):
@@ -84,6 +88,7 @@ class Runner:
         self.servers: LocalServers | ClusterServers | None = None
         self.plan: Plan | None = None
         self.children: list[Child] = []
+        self._roles = AvailableRoles()
         self._stops = 0
         self._interruptible = False
         self._wakeup = -1
@@ -155,7 +160,8 @@ class Runner:
         background = plan.background()
         self._wait_until_ready(background)
         self._launch_background(background)
-        terminal.step("background", "worker, beat, console and metrics started")
+        started = "start on demand" if self.config.cluster.idle_s else "started"
+        terminal.step("background", f"workers, console and metrics {started}")
         if membership.has_joined(home.path):
             terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
             terminal.say(describe_service(self.config))
@@ -225,11 +231,12 @@ class Runner:
     def _launch(self, children: list[Child]) -> None:
         for child in children:
             self.children.append(child)
-            child.start()
+            child.launch()
+        self._roles.update(self.config, self.children)
 
     def _launch_background(self, waiting: list[Child]) -> None:
         assert self.plan is not None
-        self.plan.fork_server.load_rest(wait=True)
+        self.plan.fork_server.load_rest(wait=not self.config.cluster.idle_s)
         self._launch(waiting)
         waiting.clear()
 
@@ -303,7 +310,9 @@ class Runner:
                     self.terminal.step(child.name, f"worker {pid} died; restarting")
             for name in ("postgresql", "redis"):
                 shorten(self.home.logs / f"{name}.log")
-            self._sleep(LOOK_EVERY_S)
+            must_poll = self.cluster or any(child.start_again_at for child in self.children)
+            watched = [one for child in self.children for one in child.descriptors()]
+            self._sleep(LOOK_EVERY_S if must_poll else IDLE_LOOK_EVERY_S, watched)
 
     def _open_cell_port(self) -> None:
         """Once a gateway has found that the store belongs to a namespace."""
@@ -320,7 +329,9 @@ class Runner:
                 self.terminal.step(child.name, f"died ({how}); restarting in {wait:.1f} s")
             if child.is_due():
                 child.start()
-                self.terminal.step(child.name, "restarted")
+                if child.deaths:
+                    self.terminal.step(child.name, "restarted")
+        self._roles.update(self.config, self.children)
         assert self.servers is not None
         for name in self._failing_softly(self.servers.start_again):
             self.terminal.step(name, "died; restarted")
@@ -338,6 +349,7 @@ class Runner:
         """Doors, then work, the journal, nodes and the servers; a second Ctrl-C kills."""
         if self.children:
             self.terminal.say("Stopping.")
+        self._roles.update(self.config, ())
         for order in sorted({child.stop_order for child in self.children}):
             group = [child for child in self.children if child.stop_order == order]
             if order == NODES and self._took_requests and self._stops <= 1:
@@ -391,10 +403,10 @@ class Runner:
             self._interruptible = False
             raise StopRequested
 
-    def _sleep(self, seconds: float) -> None:
-        """Until the time is over, a signal comes or a child dies."""
-        readable, _, _ = select.select([self._wakeup], [], [], seconds)
-        if readable:
+    def _sleep(self, seconds: float, watched: Sequence[socket.socket] = ()) -> None:
+        """Until the time is over, a signal comes, a child dies or a socket is readable."""
+        descriptors = [self._wakeup, *(one.fileno() for one in watched)]
+        if self._wakeup in select.select(descriptors, [], [], seconds)[0]:
             os.read(self._wakeup, 4096)
 
 

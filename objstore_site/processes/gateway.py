@@ -26,11 +26,12 @@ from typing import Any, NoReturn
 
 import uvloop
 
+from objstore_api.s3.http.connection import Connection
 from objstore_api.s3.http.connections import Connections
-from objstore_core.base import backoff
+from objstore_core.base import activation, backoff
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import descriptors
+from objstore_core.base.io import descriptors, malloc
 from objstore_core.base.proxies import behind_proxies
 from objstore_core.base.tls import server_context
 from objstore_site.local import privileges
@@ -54,9 +55,13 @@ _LOOK_EVERY_S = 0.1
 _TURN_S = 0.0005
 # The exit code of a worker that could not start. When none ever could, the gateway ends.
 _CANNOT_START = 3
+# The exit code of an idle worker of a server that starts on demand. The others follow at once,
+# unless a client has come meanwhile; then it is replaced after `SETTLED_AFTER_S`.
+_IDLE = 4
 # How long the head of a request may take to come.
 _HEAD_S = 30.0
 _HANDSHAKE_TIMEOUT_S = 10.0
+_TRIM_AFTER_S, _IDLE_CPU_SHARE = 30.0, 0.01
 
 
 @dataclass(frozen=True)
@@ -65,6 +70,7 @@ class _Listener:
 
     tls: ssl.SSLContext | None
     sockets: list[socket.socket]
+    idle: activation.IdleTimer | None = None
 
 
 def serve(config: Config) -> None:
@@ -87,8 +93,12 @@ def run(
 ) -> None:
     """Serve the `app` of a module until told to stop."""
     descriptors.allow_many()
-    sockets = [_listen(host, port, config.s3.backlog), *listeners.ipv6_sockets(config, port)]
-    listener = _Listener(tls, sockets)
+    sockets = activation.sockets or [
+        _listen(host, port, config.s3.backlog),
+        *listeners.ipv6_sockets(config, port),
+    ]
+    idle = activation.IdleTimer(config.cluster.idle_s) if activation.sockets else None
+    listener = _Listener(tls, sockets, idle)
     # By name: models cannot be imported before Django's registry is filled. Before the workers
     # are forked: they share its memory, and one that is replaced is ready at once.
     application = importlib.import_module(module).app
@@ -175,6 +185,11 @@ class _Parent:
         if self._is_stopping:
             return
         is_alone = not any(each.pid for each in self._workers)
+        if code == _IDLE:
+            worker.start_at = now + SETTLED_AFTER_S
+            if is_alone:
+                self._stop()
+            return
         if code == _CANNOT_START and is_alone and not self._has_served:
             self._status = 1
             self._stop()
@@ -238,6 +253,20 @@ def _work(config: Config, listener: _Listener, application: Any, parent: int) ->
         os._exit(code)
 
 
+async def _release_memory_when_idle() -> None:
+    """After a busy period. Health probes alone do not make a worker busy."""
+    was_busy = True
+    while True:
+        before_s = time.process_time()
+        await asyncio.sleep(_TRIM_AFTER_S)
+        is_busy = time.process_time() - before_s > _TRIM_AFTER_S * _IDLE_CPU_SHARE
+        if was_busy and not is_busy:
+            gc.collect()
+        if not is_busy:
+            malloc.release_freed_buffers()
+        was_busy = is_busy
+
+
 async def _serve(config: Config, listener: _Listener, application: Any) -> int:
     """Open the store, serve its port, close it again; the exit code."""
     told = asyncio.Event()
@@ -259,9 +288,15 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
         stall_s=config.s3.idle_timeout_s,
         refusing=behind_proxies(application.refuse, config.proxy.trusted),
     )
+
+    def accept() -> Connection:
+        if listener.idle is not None:
+            listener.idle.touch()
+        return connections()
+
     servers = [
         await loop.create_server(
-            connections,
+            accept,
             sock=sock,
             backlog=config.s3.backlog,
             ssl=listener.tls,
@@ -271,8 +306,15 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
         for sock in listener.sockets
     ]
     watching = asyncio.create_task(connections.watch())
+    trimming = asyncio.create_task(_release_memory_when_idle())
     broken = asyncio.create_task(application.wait_until_broken())
     broken.add_done_callback(lambda _: told.set())
+    idle = None
+    if listener.idle is not None:
+        listener.idle.touch()
+        closing = listener.idle.close_when_idle(lambda: servers, lambda: bool(connections.open))
+        idle = asyncio.create_task(closing)
+        idle.add_done_callback(lambda _: told.set())
     await told.wait()
     for server in servers:
         server.close()
@@ -282,6 +324,7 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
         broken.result()
     broken.cancel()
     watching.cancel()
+    trimming.cancel()
     if hasattr(application, "end_streams"):
         application.end_streams()
     try:
@@ -292,4 +335,4 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
             extra={"connections": len(connections.open)},
         )
     await application.close()
-    return 0
+    return _IDLE if idle is not None and idle.done() else 0

@@ -69,6 +69,35 @@ def as_started(config: Config) -> Config:
     return replace(config, s3=s3, tls=replace(config.tls, cert_file=cert_file))
 
 
+def open_for(config: Config, role: str) -> list[socket.socket]:
+    """The listening sockets of `console`, `swift` or `metrics`."""
+    host, port = {
+        "console": (config.console.host, config.console.port),
+        "swift": (config.swift.host or config.s3.host, config.swift.port or 0),
+        "metrics": (config.metrics.host, config.metrics.port),
+    }[role]
+    record(config, role)
+    try:
+        if role == "console":
+            return _on_each_address(host, port) + ipv6_sockets(config, port)
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        has_both = role == "metrics" and family == socket.AF_INET6
+        return [
+            socket.create_server(
+                (host, port), family=family, backlog=config.s3.backlog, dualstack_ipv6=has_both
+            )
+        ]
+    except (OSError, ValueError) as error:
+        raise ConfigurationError(f"cannot listen on {host}:{port}: {error}") from error
+
+
+def _on_each_address(host: str, port: int) -> list[socket.socket]:
+    """`*` stands for all interfaces."""
+    name = None if host in ("", "*") else host.strip("[]")
+    found = socket.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    return [socket.create_server(address, family=family) for family, *_, address in set(found)]
+
+
 def ipv6_sockets(config: Config, port: int) -> list[socket.socket]:
     """The second listening socket of a `dual_stack` port; none for others, or without IPv6.
 

@@ -9,11 +9,14 @@ import logging
 import signal
 import socket
 import sys
+import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import FrameType
 
+from objstore_core.base import activation
 from objstore_core.base.config import config
 from objstore_core.base.observability import logs, metrics, peers
+from objstore_site.processes import listeners
 from objstore_site.processes.readiness import probe_roles
 
 log = logging.getLogger(__name__)
@@ -56,16 +59,27 @@ class Handler(BaseHTTPRequestHandler):
         log.debug(format, *args)
 
 
+class _Server(ThreadingHTTPServer):
+    def __init__(self, listening: socket.socket) -> None:
+        super().__init__(("", 0), Handler, bind_and_activate=False)
+        self.socket.close()
+        self.socket = listening
+        self.is_idle = False
+
+    def handle_timeout(self) -> None:
+        self.is_idle = threading.active_count() == 1
+
+
 def main() -> None:
-    """Serve until SIGTERM."""
+    """Serve until SIGTERM or, if started on demand, until idle."""
     logs.set_up("metrics", config().logs.level)
-    settings = config().metrics
-    if ":" in settings.host:
-        ThreadingHTTPServer.address_family = socket.AF_INET6
-    server = ThreadingHTTPServer((settings.host, settings.port), Handler)
-    server.daemon_threads = True
+    server = _Server((activation.sockets or listeners.open_for(config(), "metrics"))[0])
+    # The counters of a peer that is down exist only in this process.
+    if activation.sockets and not config().metrics.peers:
+        server.timeout = config().cluster.idle_s
     signal.signal(signal.SIGTERM, _end)
-    server.serve_forever(poll_interval=5)
+    while not server.is_idle:
+        server.handle_request()
 
 
 def _end(signum: int, frame: FrameType | None) -> None:

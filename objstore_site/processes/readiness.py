@@ -12,13 +12,16 @@ from objstore_core.base.config import Config
 from objstore_site.running import reachable
 
 
-def announce(config: Config, role: str) -> None:
-    """Hold a lock that says the role is running, until this process ends."""
+def announce(config: Config, role: str) -> int | None:
+    """Hold a lock that says the role is running, until the returned descriptor is closed."""
     # A process may run without a writable home; it then cannot be reported as running.
     with suppress(OSError):
         file = config.home / "run" / "roles" / role
         file.parent.mkdir(parents=True, exist_ok=True)
-        fcntl.lockf(os.open(file, os.O_CREAT | os.O_RDWR, 0o600), fcntl.LOCK_SH)
+        lock = os.open(file, os.O_CREAT | os.O_RDWR, 0o600)
+        fcntl.lockf(lock, fcntl.LOCK_SH)
+        return lock
+    return None
 
 
 def probe_roles(config: Config, timeout_s: float) -> tuple[int, str]:

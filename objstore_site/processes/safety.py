@@ -7,16 +7,15 @@ what the server allows. Not here: settings by themselves (usable.py), checks of 
 
 from __future__ import annotations
 
+import importlib
 import logging
 
 import psycopg
-from redis.exceptions import RedisError
 
 from objstore_core.base.config import Config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.settings.redis_url import RedisAddress
 
 log = logging.getLogger(__name__)
 
@@ -89,10 +88,13 @@ def connections_needed(config: Config, *, at_peak: bool = True) -> int:
 def refuse_absent_redis(config: Config) -> None:
     """Raise `ConfigurationError` in one sentence when the given Redis does not answer."""
     timeout_s = config.database.connect_timeout_s
+    # By name: the runner of a store with its own Redis needs no client library.
+    redis = importlib.import_module("redis")
+    urls = importlib.import_module("objstore_core.base.settings.redis_url")
     try:
-        with RedisAddress.parse(config.redis.url).client(timeout_s=timeout_s) as client:
+        with urls.RedisAddress.parse(config.redis.url).client(timeout_s=timeout_s) as client:
             client.ping()
-    except (RedisError, OSError) as why:
+    except (redis.RedisError, OSError) as why:
         raise ConfigurationError(f"Redis is unreachable: {why}") from why
 
 

@@ -36,9 +36,8 @@ def celery_options(pool: str, settings: Jobs, concurrency: int | None) -> list[s
 
 
 def prefork_options(most: int) -> list[str]:
-    """The arguments for a pool that has one process while it is idle, and `most` under load."""
-    scaling = ["--autoscale", f"{most},1"] if most > 1 else []
-    return ["--pool", "prefork", "--concurrency", str(most), *scaling]
+    """The arguments for a pool that has no process while it is idle, and `most` under load."""
+    return ["--pool", "prefork", "--concurrency", str(most), "--autoscale", f"{most},0"]
 
 
 def run_both(concurrency: int | None) -> int:

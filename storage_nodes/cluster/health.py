@@ -69,6 +69,18 @@ _REBALANCE = """
 """
 _TEND_JOURNAL = "SELECT owe('journal', 'tend') WHERE EXISTS (SELECT FROM journal_state)"
 _REVIEW_POLICY = """SELECT owe('default_policy', '', 0, NULL, '{"full": true}')"""
+# Everything in the database that a round acts on, and separately the observers' heartbeats.
+_FINGERPRINT = """
+    SELECT md5(concat(
+               pg_postmaster_start_time(), (SELECT s FROM journal_state s),
+               (SELECT xid FROM change ORDER BY xid DESC, id DESC LIMIT 1),
+               ARRAY(SELECT (id, state, restarting_until > now()) FROM node ORDER BY id),
+               ARRAY(SELECT (id, state) FROM drive ORDER BY id),
+               ARRAY(SELECT c FROM drive_coverage c ORDER BY drive_id))),
+           (SELECT max(last_seen) FROM node)
+"""
+# While nothing changes, the answers are recorded only this often. Status allows 15 s.
+RECORD_EVERY_S = 8.0
 _LEAST = UUID(int=0)
 
 
@@ -99,6 +111,33 @@ class Health:
         self._topology: set[tuple[Any, ...]] = set()
         self._owe_at = 0.0
         self._owe_after: UUID | None = None  # the segment up to which repairs are owed; None: all
+        self._listed: list[_Node] = []
+        self._fingerprint: tuple[Any, ...] = ()
+        self._summary: list[Any] = []
+        self._record_at = 0.0
+
+    async def poll(self) -> None:
+        """A `round`, unless the database and every node say what they said in the last one.
+
+        Another observer's heartbeat counts as a change: it may be missing a node that we hear.
+        """
+        [found] = await self._lanes.fetch(MISC, _FINGERPRINT)
+        is_same = found == self._fingerprint and monotonic() < self._record_at
+        self._fingerprint = ()
+        if not is_same or not self._is_settled():
+            await self.round()
+        else:
+            answers = await asyncio.gather(*map(self._ask, self._listed))
+            if _summarize(answers) == self._summary:
+                self._fingerprint = found
+                return
+            await self._record(self._listed, answers)
+        [(_, own_heartbeat)] = await self._lanes.fetch(MISC, _FINGERPRINT)
+        self._fingerprint = found[0], own_heartbeat
+
+    def _is_settled(self) -> bool:
+        is_pending = self._is_deaf or self._misses or self._away_since or self._owe_after
+        return self._marker.is_settled and not is_pending
 
     async def round(self) -> None:
         """Ask every node, write down what it says, and owe what follows."""
@@ -107,7 +146,11 @@ class Health:
             _Node(row[0], row[1], row[2], dict(zip(row[4], row[3], strict=True)), row[5])
             for row in rows
         ]
-        answers = await asyncio.gather(*(self._ask(node) for node in nodes))
+        await self._record(nodes, await asyncio.gather(*(self._ask(node) for node in nodes)))
+
+    async def _record(self, nodes: list[_Node], answers: list[Any]) -> None:
+        self._listed, self._summary = nodes, _summarize(answers)
+        self._record_at = monotonic() + RECORD_EVERY_S
         if any(answer is not None for answer in answers):
             self._is_deaf = False
             asked = zip((self._nodes[node.address] for node in nodes), answers, strict=True)
@@ -223,6 +266,18 @@ class Health:
             del self._away_since[drive_id]
 
 
+def _summarize(answers: list[Any]) -> list[Any]:
+    """Without what changes all the time: a countdown, and free space in steps below 16 MiB."""
+    return [
+        answer
+        and [
+            line | {"free": line["free"] >> 24, "may_remove_s": bool(line.get("may_remove_s"))}
+            for line in answer["drives"]
+        ]
+        for answer in answers
+    ]
+
+
 def run(stop: threading.Event) -> None:
     """Watch over nodes and drives in the calling thread until `stop` is set."""
     asyncio.run(_run(stop, config()))
@@ -246,7 +301,7 @@ async def _watch(stop: threading.Event, settings: Config) -> None:
         while not stop.is_set():
             started = monotonic()
             try:
-                await health.round()
+                await health.poll()
             except (StoreError, psycopg.Error) as error:
                 log.warning("Health check failed", extra={"why": str(error)})
                 await asyncio.sleep(_RETRY_S)

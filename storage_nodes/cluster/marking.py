@@ -42,6 +42,8 @@ class Marker:
         self._lanes = lanes
         self._advanced_at = 0.0
         self._may_remove = True
+        # Whether every drive had the current mark and permission in the last round.
+        self.is_settled = False
         # A drive that hangs must hold up neither the other drives nor the next poll.
         self._sending: dict[UUID, asyncio.Task[None]] = {}
 
@@ -68,6 +70,9 @@ class Marker:
         if self._may_remove and not verdict.may_remove:
             log.error("Collection is held: drives may have newer data; see `objstore status`")
         self._may_remove = verdict.may_remove
+        self.is_settled = not any(
+            _needs_news(uuid, line, verdict, True) for uuid, (_, line) in drives.items()
+        )
         is_due = monotonic() - self._advanced_at >= ADVANCE_EVERY_S
         self._sending = {uuid: task for uuid, task in self._sending.items() if not task.done()}
         for uuid, (node, line) in drives.items():

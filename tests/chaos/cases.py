@@ -29,7 +29,7 @@ KILLS = 60
 HISTORY = 200_000
 # Runs of the model, examples of each, steps of each.
 MODELS, EXAMPLES, STEPS = 5, 60, 40
-ROLES = ("gateway", "node", "worker", "dispatcher", "postgres", "redis", "beat")
+ROLES = ("gateway", "node", "worker", "dispatcher", "postgres", "redis", "fork-server")
 SETTINGS = {**SMALL, **campaign.crash_settings()}
 
 

@@ -14,6 +14,7 @@ REFERENCE = {
     "concepts.md",
     "configuration.md",
     "dashboard.md",
+    "idle.md",
     "index.md",
     "outbound.md",
     "performance.md",

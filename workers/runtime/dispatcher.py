@@ -23,6 +23,7 @@ from objstore_core.jobs import queries
 from objstore_core.jobs.catalogue import FAMILIES, LONGEST_WAIT_S
 from objstore_features.backup import settings as backup_settings
 from storage_nodes.cluster import database_disks
+from workers.runtime import beat, waking
 from workers.runtime.gauges import Gauges
 from workers.runtime.tasks import Due, lying, publish
 
@@ -31,6 +32,8 @@ log = logging.getLogger(__name__)
 SWEEP_EVERY_S = 5.0
 # After a failure of PostgreSQL or Redis.
 RETRY_AFTER_S = 1.0
+_WAKE_EVERY_S = 0.5
+_ANY_JOB = "SELECT true FROM job ORDER BY id LIMIT 1"
 
 READ = failpoints.declare(
     "dispatcher.read", point="C10", doc="job rows are about to be taken from the table"
@@ -53,7 +56,7 @@ class Dispatcher:
     def __init__(self, send: Publish = publish, lying: Lying = lying) -> None:
         self._send = send
         self._lying = lying
-        self._sweep_at = 0.0
+        self._sweep_at = self._wake_at = 0.0
         self._families = sorted(FAMILIES)
         self._scheduled = [name for name in self._families if FAMILIES[name].every_s is not None]
         self._rooms = [FAMILIES[name].window for name in self._families]
@@ -61,12 +64,17 @@ class Dispatcher:
     def round(self) -> int:
         """Publish what is due now; how many that was."""
         READ.hit()
-        sent = self._publish(
-            statements.rows(queries.TAKE, families=self._families, rooms=self._rooms)
-        )
-        if clock.monotonic() >= self._sweep_at:
-            self._sweep_at = clock.monotonic() + SWEEP_EVERY_S
-            sent += self.sweep()
+        sent, now = 0, clock.monotonic()
+        if has_jobs := statements.one(_ANY_JOB):
+            sent = self._publish(
+                statements.rows(queries.TAKE, families=self._families, rooms=self._rooms)
+            )
+            if now >= self._wake_at:
+                self._wake_at = now + _WAKE_EVERY_S
+                waking.wake_for_waiting()
+        if now >= self._sweep_at:
+            self._sweep_at = now + SWEEP_EVERY_S
+            sent += self.sweep() if has_jobs else 0
             # Here, because every host runs a dispatcher, while a job runs on only one of them.
             backup_settings.refresh_copy()
         return sent
@@ -109,6 +117,7 @@ class Dispatcher:
         taken.sort(key=lambda row: row[2:])
         batch = [Due(job_id, family) for job_id, family, _, _ in taken]
         TAKEN.hit()
+        waking.wake({due.family for due in batch})
         try:
             self._send(batch[:1])
             PUBLISHED.hit()
@@ -120,23 +129,38 @@ class Dispatcher:
         return len(batch)
 
 
-def run(stop: threading.Event, dispatcher: Dispatcher | None = None) -> None:
+def run(
+    stop: threading.Event, dispatcher: Dispatcher | None = None, *, with_beat: bool = False
+) -> None:
     """Dispatch until `stop` is set; failures of PostgreSQL or Redis are waited out."""
     dispatcher, gauges = dispatcher or Dispatcher(), Gauges()
     database_disk = database_disks.Watcher()
+    ticker = beat.Ticker()
     while not stop.is_set():
         try:
             _listen()
             while not stop.is_set():
                 database_disk.keep()  # first, because a full disk may also stop Redis
-                dispatcher.round()
-                gauges.keep()
-                _wait_for_notice(config().jobs.poll_s)
+                if with_beat:
+                    _tick(ticker)
+                gauges.keep(is_idle=not dispatcher.round())
+                wait_s = config().jobs.poll_s
+                if with_beat:
+                    wait_s = min(wait_s, beat.TICK_S - clock.timestamp() % beat.TICK_S)
+                _wait_for_notice(wait_s)
         except Exception as why:
             log.warning("Dispatcher restarting", extra={"why": f"{type(why).__name__}: {why}"})
             connection.close()
             stop.wait(RETRY_AFTER_S)
     connection.close()
+
+
+def _tick(ticker: beat.Ticker) -> None:
+    """A failing schedule must not hold up the jobs that are queued already."""
+    try:
+        ticker.tick()
+    except Error as error:
+        log.warning("Periodic jobs were not queued", extra={"why": str(error)})
 
 
 def _listen() -> None:

@@ -26,6 +26,8 @@ from storage_nodes.cluster import database_disks, exposure, holds, survey
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
+# While no job is published and nobody reads the metrics.
+IDLE_MEASURE_EVERY_S = 60.0
 # More buckets than this are not listed one by one: a label per bucket has its price.
 MOST_BUCKETS = 1000
 
@@ -76,18 +78,21 @@ class Gauges:
     """Measures when it is time to, and writes this process's numbers down."""
 
     def __init__(self) -> None:
-        self._measure_at = 0.0
-        self._write_at = 0.0
+        self._measure_at = self._idle_until = 0.0
 
-    def keep(self) -> None:
+    def keep(self, *, is_idle: bool = False) -> None:
         """Called each round; does nothing most of the time."""
+        if not is_idle:
+            self._idle_until = 0.0
         now = clock.monotonic()
-        if now >= self._measure_at:
-            self._measure_at = now + MEASURE_EVERY_S
+        if now < self._measure_at:
+            return
+        self._measure_at = now + MEASURE_EVERY_S
+        directory = config().home / "run" / "metrics"
+        if now >= self._idle_until or metrics.has_readers(directory):
             measure()
-        if now >= self._write_at:
-            self._write_at = now + config().metrics.write_every_s
-            metrics.write(config().home / "run" / "metrics", "dispatcher")
+            self._idle_until = now + IDLE_MEASURE_EVERY_S
+        metrics.write(directory, "dispatcher")
 
 
 def measure() -> None:

@@ -30,17 +30,20 @@ class PoolSize:
     def __init__(self, least: int, most: int) -> None:
         self._least, self._most = least, most
         self._busy_since = math.inf
-        self._needed_at = -math.inf
+        self._needed_at = self._used_at = -math.inf
 
     def wanted(self, *, now: float, processes: int, jobs: int, is_urgent: bool = False) -> int:
         """`jobs` counts the running and the waiting ones. A pool with any job never shrinks."""
-        self._busy_since = min(self._busy_since, now) if jobs > self._least else math.inf
+        if jobs:
+            self._used_at = now
+        least = max(self._least, int(now - self._used_at < SHRINK_AFTER_S))
+        self._busy_since = min(self._busy_since, now) if jobs > least else math.inf
         if now - self._busy_since >= (0 if is_urgent else GROW_AFTER_S):
             self._needed_at = now
             return max(processes, min(jobs, self._most))
         if not jobs and now - self._needed_at >= SHRINK_AFTER_S:
-            return self._least
-        return processes
+            return least
+        return max(processes, least)
 
 
 class PoolScaler(Autoscaler):
@@ -63,7 +66,7 @@ class PoolScaler(Autoscaler):
             # The journal's lag is what a lost database costs, so it never waits for a snapshot.
             is_urgent=any(job.name == JOURNAL.task for job in jobs),
         )
-        if len(jobs) > self.min_concurrency and now >= self._recheck_at:
+        if len(jobs) > max(self.min_concurrency, 1) and now >= self._recheck_at:
             # A time and not a flag, because a lost broker connection may clear the timers.
             self._recheck_at = now + GROW_AFTER_S
             self.worker.timer.call_after(GROW_AFTER_S, self.maybe_scale)

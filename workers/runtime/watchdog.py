@@ -2,6 +2,8 @@
 
 A consumer can lose its broker connection without noticing. The sign: this worker has nothing to do,
 yet jobs of its queues, published and published again, have waited for over a minute.
+
+A worker that was started on demand also exits when it has been idle for `OBJSTORE_IDLE_S`.
 """
 
 from __future__ import annotations
@@ -16,7 +18,8 @@ from celery.signals import worker_init, worker_ready, worker_shutting_down
 from celery.worker import state
 from django.db import Error, connection
 
-from objstore_core.base import clock
+from objstore_core.base import activation, clock
+from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import queries
 from objstore_core.jobs.catalogue import FAMILIES
@@ -72,13 +75,18 @@ def _end(**_: Any) -> None:
 
 def _look(families: list[str]) -> None:
     watch = Watch(clock.monotonic())
+    idle, accepted = activation.IdleTimer(config().cluster.idle_s), 0
     while not _stop.wait(LOOK_EVERY_S):
+        before, accepted = accepted, state.all_total_count[0]
+        busy = bool(state.active_requests) or bool(state.reserved_requests)
+        if activation.sockets and idle.has_expired(is_busy=busy or accepted != before):
+            os.kill(os.getpid(), signal.SIGTERM)
+            return
         try:
             oldest_s = oldest_waiting_s(families)
         except Error:
             connection.close()
             oldest_s = None
-        busy = bool(state.active_requests) or bool(state.reserved_requests)
         if watch.is_deaf(now=clock.monotonic(), busy=busy, oldest_s=oldest_s):
             log.error("Celery consumer stalled; exiting", extra={"s": oldest_s})
             os.kill(os.getpid(), signal.SIGTERM)

@@ -42,6 +42,7 @@ _Work = Callable[["_Held"], Awaitable[list[Row]]]
 
 # A connection idle longer than this is looked at before it is used again.
 _TRUST_S = 1.0
+IDLE_CLOSE_S = 60.0
 _CANCEL_S = 2.0
 _FATAL = ("57P01", "57P02", "57P03", "08")
 
@@ -297,6 +298,7 @@ class _Lane:
         self._idle: list[_Held] = []
         self._waiters: deque[asyncio.Future[None]] = deque()
         self._is_closed = False
+        self._closer: asyncio.TimerHandle | None = None
 
     async def take(self) -> _Held:
         while not self._idle and not self._room:
@@ -335,6 +337,19 @@ class _Lane:
         held.idle_since = monotonic()
         self._idle.append(held)
         self._wake()
+        if self._closer is None:
+            self._close_unused()
+
+    def _close_unused(self) -> None:
+        """Each connection is a server process. The least recently used one is first in `_idle`."""
+        self._closer = None
+        while self._idle:
+            left_s = self._idle[0].idle_since + IDLE_CLOSE_S - monotonic()
+            if left_s > 0:
+                self._closer = asyncio.get_running_loop().call_later(left_s, self._close_unused)
+                return
+            self._room += 1
+            self._idle.pop(0).connection.pgconn.finish()
 
     async def drop_idle(self) -> None:
         """Close what nobody uses; who needs one gets a new one."""
@@ -344,6 +359,8 @@ class _Lane:
 
     async def close(self) -> None:
         self._is_closed = True
+        if self._closer is not None:
+            self._closer.cancel()
         await self.drop_idle()
 
     def _wake(self) -> None:

@@ -8,6 +8,7 @@ not zeroed first, and some that begin on a page.
 """
 
 import ctypes
+from contextlib import suppress
 from mmap import PAGESIZE
 
 _TRIM_THRESHOLD, _MMAP_THRESHOLD, _ARENA_MAX = -1, -3, -8
@@ -28,6 +29,12 @@ def keep_freed_buffers() -> None:
     mallopt(_ARENA_MAX, _ARENAS)
     mallopt(_MMAP_THRESHOLD, _LARGEST_BUFFER)
     mallopt(_TRIM_THRESHOLD, KEPT_BYTES)
+
+
+def release_freed_buffers() -> None:
+    """Return the memory that `keep_freed_buffers` kept, once the process is idle."""
+    with suppress(OSError, AttributeError):
+        ctypes.CDLL(None).malloc_trim(0)
 
 
 _bytearray = ctypes.pythonapi.PyByteArray_FromStringAndSize

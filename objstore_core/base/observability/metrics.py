@@ -19,7 +19,7 @@ import fcntl
 import os
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import accumulate
 from pathlib import Path
 from secrets import token_hex
@@ -249,9 +249,23 @@ def snapshot() -> dict[str, list[Any]]:
 def write(directory: Path, process: str) -> None:
     """Write this process's numbers down; readers see the old file or the new one."""
     target = _own_file(directory, process)
+    content = orjson.dumps(snapshot())
+    if _written.get(target) == content:
+        with suppress(FileNotFoundError):
+            os.utime(target)
+            return
     draft = target.with_suffix(".draft")
-    draft.write_bytes(orjson.dumps(snapshot()))
+    draft.write_bytes(content)
     draft.replace(target)
+    _written[target] = content
+
+
+def has_readers(directory: Path) -> bool:
+    """Whether the sums were asked for in the last ten minutes."""
+    try:
+        return abs(clock.timestamp() - (directory / "lock").stat().st_mtime) < 600
+    except OSError:
+        return False
 
 
 def exposition(directory: Path) -> str:
@@ -273,6 +287,7 @@ def export(directory: Path) -> str:
 
 
 _peers = Peers()
+_written: dict[Path, bytes] = {}
 
 
 def _identity(directory: Path) -> str:
@@ -328,6 +343,7 @@ def _sums(directory: Path) -> Numbers:
     directory.mkdir(parents=True, exist_ok=True)
     sums: Numbers = {}
     with _locked(directory):
+        os.utime(directory / "lock")  # for `has_readers`
         _retire(directory)
         fresh_since = clock.timestamp() - FRESH_S
         written = [(path.stat().st_mtime, path) for path in directory.glob("*.json")]

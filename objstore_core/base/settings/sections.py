@@ -47,7 +47,7 @@ class Database:
     """PostgreSQL stores the metadata and the job queue."""
     url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
     allow_foreign_tables: bool = setting("false", "Create a new store's tables in a database that already holds those of another application.")
-    shared_buffers: int = setting("256MiB", "Page cache of the embedded server. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_within("16MiB", "1TiB"))
+    shared_buffers: int = setting("auto", "Page cache of the embedded server. `auto` is a 16th of the machine's or container's memory, from 32 to 256 MiB, or a 128th if that is more. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_or_share_of_memory)
     reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is 1 GiB or a tenth of the disk, whichever is less.", kind=text.optional_size)
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
     commit_connections: int = setting("1", "Connections per gateway worker for commit batches.", kind=text.positive)
@@ -234,7 +234,7 @@ class Caches:
 @dataclass(frozen=True, kw_only=True)
 class Jobs:
     """Background work."""
-    workers: int = setting("2", "Maximum processes of one worker for the store's own jobs, such as repair. An idle worker keeps one.", kind=text.positive)
+    workers: int = setting("2", "Maximum processes of one worker for the store's own jobs, such as repair. An idle worker keeps none.", kind=text.positive)
     external_threads: int = setting("16", "Threads of one worker for jobs that call a tier, remote, event target or KMS. Each destination takes one at a time.", kind=text.positive)
     poll_s: float = setting("1", "How often the dispatcher polls for due jobs.", kind=text.positive_number)
     sweep_after_s: float = setting("60", "Delay before a job lost in delivery is sent again. In a cluster, `objstore run` makes it 10.", kind=text.positive_number)
@@ -366,6 +366,7 @@ class Logs:
 @dataclass(frozen=True, kw_only=True)
 class Cluster:
     """What `objstore run` sets up on first start."""
+    idle_s: float = setting("90", "The console, Swift, the metrics port and the workers start on demand, and exit after this long without use. 0 keeps them running.", env="OBJSTORE_IDLE_S", kind=text.number)
     nodes: int = setting("3", "Node daemons, each in a zone of its own. With drive paths there is one.", kind=text.positive)
     drives: int = setting("4", "Drives of each node, unless drive paths are given.", kind=text.positive)
     agent_port: int = setting("8009", "Port on which the hosts of a cluster exchange their state. If it is taken, a free one is used.", kind=text.port)

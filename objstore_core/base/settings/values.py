@@ -9,6 +9,7 @@ import math
 import os
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from fractions import Fraction
 from ipaddress import ip_network
 from pathlib import Path
@@ -145,6 +146,22 @@ def size_within(least: str, most: str, *, step: str = "1") -> Callable[[str], in
         return value
 
     return parse
+
+
+def size_or_share_of_memory(raw: str) -> int:
+    if raw.lower() != "auto":
+        return size_within("16MiB", "1TiB")(raw)
+    memory_mib = memory_bytes() >> 20
+    return max(32, min(memory_mib // 16, 256), memory_mib // 128) << 20
+
+
+def memory_bytes(cgroup: Path = Path("/sys/fs/cgroup")) -> int:
+    """The machine's memory, or its container's limit under either version of cgroups."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    for name in ("memory.max", "memory/memory.limit_in_bytes"):
+        with suppress(OSError, ValueError):  # absent, or "max"
+            limits.append(int((cgroup / name).read_text()))
+    return min(limits)
 
 
 def size_or_never(raw: str) -> int:

@@ -21,7 +21,14 @@ from objstore_core.base.settings import values
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
 from objstore_core.tenants import audit
-from objstore_features.backup import base_backup, catalog, maintenance, restore_test, status
+from objstore_features.backup import (
+    archiver,
+    base_backup,
+    catalog,
+    maintenance,
+    restore_test,
+    status,
+)
 from objstore_features.backup.catalog import time_text
 from objstore_features.backup.destinations.base import Destination
 from objstore_features.backup.destinations.opening import (
@@ -211,6 +218,8 @@ class Command(NounCommand):
             accept_gaps=options["accept_gaps"],
             as_json=options["json"],
         )
+        if survey.has_database and options["to"]:
+            archiver.archive_until(options["to"])
         preview = source.preview(survey, _paths(options))
         is_running = survey.has_database
         lost = report.written_since(options["to"]) if is_running and options["to"] else []

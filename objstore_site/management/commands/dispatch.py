@@ -4,6 +4,7 @@ to stop.
 
 from __future__ import annotations
 
+import argparse
 import signal
 import threading
 from types import FrameType
@@ -23,6 +24,9 @@ class Command(StoreCommand):
     help = "Dispatch due jobs and monitor nodes and drives."
     requires_system_checks: list[str] = []
 
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        parser.add_argument("--with-beat", action="store_true", help="Also queue periodic jobs.")
+
     def handle(self, *args: Any, **options: Any) -> None:
         # Jobs are published through the application these families are routed by.
         app.set_current()
@@ -36,5 +40,5 @@ class Command(StoreCommand):
         signal.signal(signal.SIGINT, end)
         watching = threading.Thread(target=health.run, args=(stop,), name="health", daemon=True)
         watching.start()
-        dispatcher.run(stop)
+        dispatcher.run(stop, with_beat=options["with_beat"])
         watching.join(timeout=10)

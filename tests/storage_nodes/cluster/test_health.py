@@ -1,5 +1,6 @@
 """What is observed of nodes and drives, and what follows from it."""
 
+import asyncio
 import threading
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
@@ -367,3 +368,27 @@ async def test_a_removed_hosts_node_is_not_asked_until_it_has_a_drive_again(
         )
         await health.round()
         assert "silent" in asked
+
+
+async def test_a_quiet_observer_stops_writing_but_misses_nothing(own, rows, monkeypatch):
+    monkeypatch.setattr("storage_nodes.cluster.health.RECORD_EVERY_S", 10**6)
+
+    async def poll_writes():
+        before = rows.execute("select max(last_seen) from node").fetchone()
+        await health.poll()
+        return rows.execute("select max(last_seen) from node").fetchone() != before
+
+    async def settle():
+        async with asyncio.timeout(60):
+            while await poll_writes():
+                continue
+
+    async with watching(own, rows) as health:
+        await settle()
+        rows.execute("update node set last_seen = now()")  # another observer
+        assert await poll_writes()
+        await settle()
+        make_silent_node(rows)
+        for _ in range(3):
+            await health.poll()
+        assert sorted(node_states(rows).values()) == ["down", "up"]

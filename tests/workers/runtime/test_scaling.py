@@ -56,6 +56,14 @@ def test_waiting_jobs_grow_a_pool_which_shrinks_only_when_idle():
     assert size.wanted(now=SHRINK_AFTER_S + 1, processes=4, jobs=0) == 1
 
 
+def test_an_empty_pool_grows_at_once_and_keeps_its_process_between_jobs():
+    size = PoolSize(0, 4)
+    assert size.wanted(now=0, processes=0, jobs=0) == 0
+    assert size.wanted(now=1, processes=0, jobs=1) == 1
+    assert size.wanted(now=SHRINK_AFTER_S, processes=1, jobs=0) == 1
+    assert size.wanted(now=SHRINK_AFTER_S + 1, processes=1, jobs=0) == 0
+
+
 def test_an_urgent_job_does_not_wait():
     assert PoolSize(1, 2).wanted(now=0, processes=1, jobs=2, is_urgent=True) == 2
 
@@ -67,6 +75,6 @@ def test_a_real_pool_grows_shrinks_and_grows_again(process_environment, tmp_path
             for count in (2, 4):
                 (tmp_path / "publish").touch()
                 wait_for(lambda n=count: len(list(tmp_path.glob("*.met"))) == n, "both tasks")
-                wait_for(lambda: len(psutil.Process(worker.pid).children()) == 1, "one process")
+                wait_for(lambda: not psutil.Process(worker.pid).children(), "an empty pool")
         finally:
             worker.kill()  # its pool dies with it

@@ -42,8 +42,8 @@ def test_a_family_with_something_to_do_is_queued_with_its_next_slot(name: str, o
     assert AT_EVERY_TURN & set(queue_due()) == {name}
 
 
-def test_a_family_with_nothing_to_do_is_queued_after_half_a_minute() -> None:
-    last_slots_were("31 s")
+def test_a_family_with_nothing_to_do_is_queued_after_an_hour() -> None:
+    last_slots_were("61 min")
 
     assert set(queue_due()) >= AT_EVERY_TURN
 
