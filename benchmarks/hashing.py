@@ -36,7 +36,7 @@ class Apart(Together):
 
     __slots__ = ()
 
-    def md5(self) -> Md5 | None:
+    def md5(self, *, wants_sha256: bool = False) -> Md5 | None:
         return None
 
 
@@ -47,7 +47,7 @@ async def hash_all(together: Together, threads: ThreadPoolExecutor, size: int) -
 
     async def client() -> None:
         for _ in range(TOTAL // size // BODIES):
-            with Hashing(draft, threads, together) as hashing:
+            with Hashing(draft, threads, together, size) as hashing:
                 for _ in range(size // PIECE):
                     await hashing.feed(piece)
                     await asyncio.sleep(0)

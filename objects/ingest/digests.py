@@ -26,6 +26,8 @@ _GATHERED = 512 << 10
 _CROWDED = 1 << 20
 # What is left of a body at its end is hashed on the loop's thread below this.
 _QUICK = 16 << 10
+# A longer body may outlast its crowd, and alone in a batch its SHA-256 is half as fast.
+_LONGEST_SHARED_SHA256 = 128 << 20
 # Copying a hash is cheaper than having OpenSSL set up a new one.
 _MD5, _SHA256 = hashlib.md5(usedforsecurity=False), hashlib.sha256()
 
@@ -35,15 +37,28 @@ class Hashing:
 
     The CRCs take microseconds per MiB and run where they are fed. MD5 and the SHAs run in threads,
     at most one load behind: each in its own while few bodies are under way, with more of them all
-    in one, but for MD5, which is taken further together with theirs.
+    in one, but for MD5, which is taken further together with theirs. SHA-256 joins it on
+    processors where that is faster.
     """
 
     __slots__ = (
-        "_algorithm", "_crc", "_gathered", "_loop", "_md5", "_pending", "_shas", "_size",
-        "_threads", "_together",
+        "_algorithm",
+        "_crc",
+        "_gathered",
+        "_is_short",
+        "_loop",
+        "_md5",
+        "_pending",
+        "_shas",
+        "_size",
+        "_threads",
+        "_together",
     )  # fmt: skip
 
-    def __init__(self, draft: Draft, threads: Executor, together: Together) -> None:
+    def __init__(
+        self, draft: Draft, threads: Executor, together: Together, length: int | None = None
+    ) -> None:
+        self._is_short = length is not None and length <= _LONGEST_SHARED_SHA256
         self._algorithm = _algorithm_of(draft)
         self._together = together
         self._md5: Md5 | Hasher | None = None  # chosen when the first load is there
@@ -63,6 +78,7 @@ class Hashing:
 
     def __enter__(self) -> Self:
         self._together.begin()
+        self._together.gave_load(id(self))
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -93,16 +109,24 @@ class Hashing:
         assert self._md5 is not None
         md5 = self._md5.digest()
         if draft.sha256 is not None:
-            _check_sha256(draft.sha256, self._shas["SHA256"].digest().hex())
-        raw = (self._crc or self._shas[self._algorithm]).digest()
+            _check_sha256(draft.sha256, self._digest("SHA256").hex())
+        raw = self._crc.digest() if self._crc else self._digest(self._algorithm)
         return _check_rest(draft, trailer, md5, self._algorithm, raw)
+
+    def _digest(self, algorithm: str) -> bytes:
+        if algorithm == "SHA256" and isinstance(self._md5, Md5) and self._md5.has_sha256:
+            return self._md5.sha256()
+        return self._shas[algorithm].digest()
 
     def _hand_over(self, *, is_last: bool = False) -> None:
         """Give what has gathered to threads."""
         load, self._gathered, self._size = self._gathered, [], 0
         self._together.gave_load(id(self))
         if self._md5 is None:
-            self._md5 = self._together.md5() or checksums.hasher("MD5")
+            shared = self._together.md5(wants_sha256=self._is_short and "SHA256" in self._shas)
+            if shared is not None and shared.has_sha256:
+                del self._shas["SHA256"]
+            self._md5 = shared or checksums.hasher("MD5")
         by_itself = list(self._shas.values())
         if isinstance(self._md5, Md5):
             self._pending.append(self._together.take(self._md5, load, is_last=is_last))

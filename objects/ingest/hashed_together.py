@@ -22,6 +22,9 @@ log = logging.getLogger("objects.digests")
 
 # From so many bodies at once on, cores are busy anyway, and it pays to wait for others.
 _CROWD = 4
+# A batch costs the same however few lanes it fills, so a hurried one first lets the loop take so
+# many turns. On an idle loop they take microseconds, and on a busy one they bring more loads.
+_TURNS = 16
 
 
 class Together:
@@ -29,7 +32,7 @@ class Together:
 
     __slots__ = (
         "_active", "_bodies", "_is_hurried", "_is_running", "_kernel", "_making", "_threads",
-        "_waiting",
+        "_turn", "_waiting",
     )  # fmt: skip
 
     def __init__(self, threads: Executor) -> None:
@@ -41,6 +44,7 @@ class Together:
         self._waiting: deque[tuple[Load, asyncio.Future[None]]] = deque()
         self._is_running = False
         self._is_hurried = False
+        self._turn: asyncio.Handle | None = None
 
     def begin(self) -> None:
         """One body more is being hashed."""
@@ -61,13 +65,16 @@ class Together:
         """Whether many bodies are hashed at once. Uploads that stall make no crowd."""
         return self._bodies >= _CROWD and len(set(self._active)) >= _CROWD
 
-    def md5(self) -> Md5 | None:
+    def md5(self, *, wants_sha256: bool = False) -> Md5 | None:
         """One to be taken further here; None for a body that is better hashed by itself."""
         if not self.is_crowded:
             return None
         if self._making is None:
             self._making = asyncio.create_task(self._make())
-        return Md5() if self._kernel is not None else None
+        if self._kernel is None:
+            return None
+        fills_lanes = self._bodies >= LANES
+        return Md5(with_sha256=wants_sha256 and fills_lanes and self._kernel.has_sha256)
 
     def take(self, md5: Md5, pieces: Sequence[bytes], *, is_last: bool) -> asyncio.Future[None]:
         """Done when they have been taken in. Whoever cannot go on before that says so: `hurry`."""
@@ -87,9 +94,16 @@ class Together:
         if self._making is not None:
             self._making.cancel()
 
-    def _go(self) -> None:
+    def _go(self, turns: int = 0) -> None:
         if self._is_running or len(self._waiting) < (1 if self._is_hurried else LANES):
             return
+        if len(self._waiting) < min(LANES, self._bodies) and turns < _TURNS:
+            if turns or self._turn is None:
+                self._turn = asyncio.get_running_loop().call_soon(self._go, turns + 1)
+            return
+        if self._turn is not None:
+            self._turn.cancel()
+            self._turn = None
         assert self._kernel is not None
         batch: list[tuple[Load, asyncio.Future[None]]] = []
         while self._waiting and len(batch) < LANES:

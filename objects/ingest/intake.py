@@ -162,7 +162,7 @@ class Intake:
         payload: list[Buffer] | BinaryIO = [] if held == size else self._temporary()
         taken = Taken(size, "", None, payload, self, policy, ack, name, held)
         try:
-            with Hashing(draft, self.threads, self.together) as hashing:
+            with Hashing(draft, self.threads, self.together, size) as hashing:
                 received = 0
                 while piece := await body.read():
                     received += len(piece)
@@ -196,7 +196,7 @@ class Intake:
         stored_size = size if encryptor is None else encryptor.stored_size
         writer = await self.segments.write(policy, ack, stored_size)
         try:
-            with Hashing(draft, self.threads, self.together) as hashing:
+            with Hashing(draft, self.threads, self.together, size) as hashing:
                 received = 0
                 while piece := await body.read():
                     received += len(piece)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import hashlib
 import os
 from collections.abc import AsyncIterator, Iterator
@@ -13,7 +14,7 @@ import pytest
 from objects.ingest.digests import Hashing
 from objects.ingest.hashed_together import Together
 from objects.values.draft import Draft
-from objstore_core.base.errors import BadDigest
+from objstore_core.base.errors import BadDigest, XAmzContentSHA256Mismatch
 from objstore_core.base.hashing.md5 import Unusable
 from objstore_core.base.observability import metrics
 from tests.support.nodes import eventually
@@ -188,3 +189,22 @@ async def test_without_a_kernel_every_body_is_hashed_by_itself(
         assert etags == [hashlib.md5(body).hexdigest() for body in found]
 
     assert [record.getMessage() for record in caplog.records] == ["Multi-buffer MD5 is unavailable"]
+
+
+async def test_each_body_of_a_large_crowd_is_held_to_its_own_sha256(
+    together: Together, threads: ThreadPoolExecutor
+) -> None:
+    async def checksum(body: bytes, signed: bytes) -> bytes:
+        draft = Draft(sha256=hashlib.sha256(signed).hexdigest(), algorithm="SHA256")
+        with Hashing(draft, threads, together, len(body)) as hashing:
+            await asyncio.sleep(0)
+            await hashing.feed(body)
+            return base64.b64decode((await hashing.verify(draft, {}))[1]["value"])
+
+    found = bodies(11)
+    refused, *digests = await asyncio.gather(
+        checksum(found[0], found[1]), *map(checksum, found, found), return_exceptions=True
+    )
+
+    assert isinstance(refused, XAmzContentSHA256Mismatch)
+    assert digests == [hashlib.sha256(body).digest() for body in found]

@@ -88,9 +88,38 @@ def test_what_is_no_code_is_not_run(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         md5.kernel()
 
 
+def test_code_of_another_release_is_not_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(md5, "CONVENTION", b"")
+
+    with pytest.raises(Unusable, match="output is invalid"):
+        md5.kernel()
+
+
 def test_the_compiler_is_not_brought_into_the_process_that_asks() -> None:
     asks = "import sys; from objstore_core.base.hashing.md5 import kernel; kernel()"
 
     subprocess.run(
         [sys.executable, "-c", f"{asks}; assert 'llvmlite' not in sys.modules"], check=True
     )
+
+
+@pytest.fixture(scope="module")
+def combined() -> Kernel:
+    compiler = pytest.importorskip("objstore_core.base.hashing.md5_kernel")
+    if not compiler.has_avx512():
+        pytest.skip("this processor has no AVX-512")
+    return Kernel(compiler.machine_code(), compiler.machine_code(with_sha256=True))
+
+
+@given(bodies=bodies, without=st.sets(st.integers(0, LANES - 1)))
+def test_sha256_is_right_beside_bodies_with_and_without_it(
+    combined: Kernel, bodies: list[list[bytes]], without: set[int]
+) -> None:
+    lanes = [(Md5(with_sha256=at not in without), body) for at, body in enumerate(bodies)]
+
+    combined.advance([(one, body[:2], False) for one, body in lanes])
+    combined.advance([(one, body[2:], True) for one, body in reversed(lanes)])
+
+    for one, body in lanes:
+        assert one.digest() == published(body)
+        assert not one.has_sha256 or one.sha256() == hashlib.sha256(b"".join(body)).digest()
