@@ -153,7 +153,7 @@ class Segments:
         self, locateds: Sequence[Located], start: int, stop: int, refresh: Refresh | None = None
     ) -> Stream:
         """Bytes [start, stop) of extents that follow one another, window by window."""
-        return Stream(self.reader, self._threads, locateds, start, stop, refresh)
+        return Stream(self.reader, locateds, start, stop, refresh)
 
     async def close(self) -> None:
         """Seal what is open, tell what was noticed, give everything back."""

@@ -34,6 +34,8 @@ _HEADER = struct.Struct("<8sHHIQ16s16sIBBBBHBBII")
 _SALT = struct.Struct("<16sIH")
 _TRAILER = struct.Struct("<8sIIQQ16s8xI")
 _CRC = struct.Struct("<I")
+# crc32c's `gil_release_mode`. A block takes less time than handing the GIL to another thread.
+_KEEP_GIL = 0
 _CRC_AT = HEADER_SIZE - 4
 _LAYOUT_IDS: dict[str, int] = {"replicated": 1, "coded": 2}
 _LAYOUTS: dict[int, Literal["replicated", "coded"]] = {1: "replicated", 2: "coded"}
@@ -174,7 +176,7 @@ def salt(name: ShardName) -> int:
 
 def block_checksum(block: Buffer, number: int, shard_salt: int) -> int:
     """The checksum of block `number`, salted with `salt(name)`."""
-    return crc32c(block, crc32c(_CRC.pack(number), shard_salt))
+    return crc32c(block, crc32c(_CRC.pack(number), shard_salt), _KEEP_GIL)
 
 
 def verify_blocks(
@@ -208,7 +210,7 @@ class BlockSums:
         self.length += len(view)
         while view:
             part = view[: BLOCK - self._filled]
-            self._block = crc32c(part, self._block)
+            self._block = crc32c(part, self._block, _KEEP_GIL)
             self._filled += len(part)
             view = view[len(part) :]
             if self._filled == BLOCK:

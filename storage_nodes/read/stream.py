@@ -3,6 +3,9 @@
 Here: cutting extents into windows, reading ahead by one, the quick way for what is in the page
 cache. Not here: what is done when a drive is missing, slow or wrong (`reader.read_thoroughly`).
 
+While the page cache has the windows, nothing is read ahead and no thread is used. Each window is
+then copied, verified and sent while it is still in the processor's cache.
+
 Promise: pieces come out verified, in order, at most `WINDOW` bytes each; memory is two of them,
 or two spans from other hosts (`remote`). A
 piece stays valid until the next is asked for. A location that went stale is looked up once per
@@ -11,7 +14,6 @@ window. Who reads what is deleted meanwhile gets all of it, as long as the trash
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from concurrent.futures import Executor
 from uuid import UUID
 
 from objstore_core.base.errors import NotEnoughShards, StoreError
@@ -37,27 +39,27 @@ class Stream:
     __slots__ = (
         "_ahead",
         "_at",
+        "_cached",
         "_gone",
         "_locateds",
         "_reader",
         "_refresh",
         "_span",
         "_stop",
-        "_threads",
         "_windows",
     )
 
     def __init__(
         self,
         reader: Reader,
-        threads: Executor,
         locateds: Sequence[Located],
         start: int,
         stop: int,
         refresh: Refresh | None = None,
     ) -> None:
         self._reader = reader
-        self._threads = threads
+        # The extent of the last window and its data shards, if that was in the page cache.
+        self._cached: tuple[Located, list[OpenShard]] | None = None
         self._locateds = locateds
         self._refresh = refresh
         self._gone: UUID | None = None
@@ -69,25 +71,41 @@ class Stream:
 
     async def next(self) -> Piece:
         """The next piece; empty at the end."""
+        if self._ahead is None and self._cached is not None:
+            await asyncio.sleep(0)  # a fast client must not keep the loop to itself
+            if cached := self._next_cached():
+                self._at += len(cached)
+                return cached
         task = self._ahead or self._start()
         if task is None:
             return b""
         self._ahead = task
         piece = await asyncio.shield(task)
         self._at += len(piece)
-        self._ahead = self._start()
+        self._ahead = None if self._cached else self._start()
         return piece
 
     async def close(self) -> None:
         """Stop reading ahead. Harmless when repeated."""
         task, self._ahead = self._ahead, None
         self._windows = iter(())
-        self._span = None
+        self._span = self._cached = None
         if task is not None:
             task.cancel()
             await asyncio.wait([task])
             if not task.cancelled():
                 task.exception()
+
+    def _next_cached(self) -> Piece | None:
+        """The next window if it is where the last one was. Otherwise, start reading it."""
+        if self._cached is None or (window := next(self._windows, None)) is None:
+            return None
+        (previous, shards), (located, start, stop) = self._cached, window
+        if located is previous and (piece := _cells(located, shards, start, stop)):
+            return piece
+        self._cached = None
+        self._ahead = asyncio.create_task(self._read(*window))
+        return None
 
     def _start(self) -> "asyncio.Task[Piece] | None":
         window = next(self._windows, None)
@@ -124,7 +142,7 @@ class Stream:
         return found
 
     async def _quickly(self, located: Located, start: int, stop: int) -> Piece | None:
-        """What lies in the page cache. Coded windows are gathered and verified in a thread."""
+        """What lies in the page cache, or on healthy drives of other hosts."""
         if self._span and (ahead := self._span.cut(located, start, stop)):
             return ahead
         self._span = None
@@ -138,9 +156,9 @@ class Stream:
             limit = min(located.length, start + self._stop - self._at)
             self._span = await self._reader.remote.span(located, start, stop, limit)
             return self._span.cut(located, start, stop)
-        first, last = located.offset + start, located.offset + stop
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._threads, _cells, located, shards, first, last)
+        if piece := _cells(located, shards, start, stop):
+            self._cached = (located, shards)
+        return piece
 
     async def _data_shards(self, located: Located) -> list[OpenShard] | None:
         """All data shards with their checksums at hand, or None when one is not to be had."""
@@ -196,9 +214,10 @@ def _cut(located: Located, at: int) -> int:
     return max(end, at + 1)
 
 
-def _cells(located: Located, shards: Sequence[OpenShard], first: int, last: int) -> Piece | None:
-    """[first, last) of a coded segment from its data shards; None when that is not so simple."""
+def _cells(located: Located, shards: Sequence[OpenShard], start: int, stop: int) -> Piece | None:
+    """[start, stop) of a coded extent from its data shards; None when that is not so simple."""
     striping = striping_of(located)
+    first, last = located.offset + start, located.offset + stop
     gathered = unfilled(last - first)
     view = memoryview(gathered)
     at = 0

@@ -1,0 +1,26 @@
+"""Streams whose windows are in the page cache."""
+
+import asyncio
+
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from tests.support.read_bench import LARGE, reading
+
+
+async def test_damage_in_the_middle_is_decoded_around_and_reported():
+    async with reading() as bench:
+        places = await bench.coded(LARGE)
+        bench.shard(places[0], 2)[HEADER_SIZE + 200_000] ^= 1
+        assert await bench.streamed(places, 0, len(LARGE)) == LARGE
+        assert await bench.noticed() == [(2, "corrupt")]
+
+
+async def test_the_loop_runs_between_windows_and_a_cancelled_read_loses_none():
+    async with reading() as bench:
+        stream = bench.segments.stream(await bench.coded(LARGE), 0, len(LARGE))
+        content = b""
+        while piece := await stream.next():
+            content += piece
+            abandoned = asyncio.create_task(stream.next())
+            await asyncio.sleep(0)
+            assert abandoned.cancel()
+        assert content == LARGE
