@@ -7,20 +7,25 @@ import io
 import os
 import socket
 import struct
-from collections.abc import Callable
 from contextlib import suppress
+from uuid import UUID
 
+import msgspec
 import orjson
 from aiohttp import web
 
 from objstore_core.base import clock
-from objstore_core.base.errors import NodeUnreachable, StoreError
+from objstore_core.base.errors import InvalidArgument, NodeUnreachable, StoreError
 from objstore_core.base.io.keepalive import probe_when_idle
 from objstore_core.base.io.malloc import page_aligned, unfilled
 from storage_nodes.formats.channel import (
+    ABANDON,
+    CREATE,
+    FILES_PROTOCOL,
     IDLE_S,
     MAX_BYTES,
     PROTOCOL,
+    PUBLISH,
     READ_TRASHED,
     REQUEST,
     RESPONSE,
@@ -31,14 +36,13 @@ from storage_nodes.formats.channel import (
 )
 from storage_nodes.formats.shard_name import FileName, parse_name
 from storage_nodes.node import capability
-from storage_nodes.node.drafts import OpenFile
+from storage_nodes.node.open_files import OpenFiles, place_of
 from storage_nodes.node.slot import Slot
 from storage_nodes.node.tls_socket import CHUNK_BYTES, Session, TlsSocket
+from storage_nodes.stores.base import Purpose
 
-_ACCEPTED = (
-    f"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n"
-    f"{VERSION_2}\r\n"
-)
+_SWITCHING = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "
+_FILE_OPERATIONS = {CREATE: "create", PUBLISH: "publish", ABANDON: "abandon"}
 _SENDFILE_FROM = 32 << 10
 _KNOWN_TICKETS = 256
 
@@ -58,7 +62,9 @@ async def take_over(request: web.Request) -> tuple[socket.socket, Session | None
 
 
 class ChannelServer:
-    """Answers requests in order. `find_file` returns the file that is open under a handle."""
+    """Answers requests in order."""
+
+    _accepted = f"{_SWITCHING}{PROTOCOL}\r\n{VERSION_2}\r\n"
 
     def __init__(
         self,
@@ -66,10 +72,11 @@ class ChannelServer:
         session: Session | None,
         slot: Slot,
         secret: bytes,
-        find_file: Callable[[str, FileName], OpenFile],
+        drive_id: UUID,
+        files: OpenFiles,
     ) -> None:
         self._socket, self._slot, self._secret = connection, slot, secret
-        self._find_file = find_file
+        self._drive_id, self._files = drive_id, files
         self._tls = session and TlsSocket(connection, session, session.incoming, session.outgoing)
         self._input = io.BufferedReader(self._tls) if self._tls else connection.makefile("rb")
         self._send = (self._tls or connection).sendall
@@ -79,7 +86,7 @@ class ChannelServer:
         """Until the client leaves, is idle or breaks the protocol."""
         with self._socket, self._input, suppress(OSError, EOFError, ValueError):
             _configure(self._socket, idle_s)
-            self._send(_ACCEPTED.encode())
+            self._send(self._accepted.encode())
             while True:
                 try:
                     self._answer()
@@ -114,7 +121,7 @@ class ChannelServer:
         if self._input.readinto(body) != length:
             raise EOFError
         name, handle = self._authorize("write", ticket)
-        drive, file = self._slot.present(), self._find_file(handle, name)
+        drive, file = self._slot.present(), self._files.find((self._drive_id, handle), name)
         drive.write(file, offset, [body], sync=operation == WRITE_SYNC)
         self._send(RESPONSE.pack(0))
         if operation == WRITE and not file.published:
@@ -175,6 +182,45 @@ class ChannelServer:
                 self._tickets.clear()
             known = self._tickets[operation, ticket] = (name, handle, int(granted.split(":")[-2]))
         return known[:2]
+
+
+class _FileArguments(msgspec.Struct):
+    purpose: Purpose = "shard"
+    size: int | None = None
+    uncached: bool = False
+    replace: bool = False
+
+
+class FileChannelServer(ChannelServer):
+    """Creates, publishes and abandons files, so that no write queues behind their fsyncs."""
+
+    _accepted = f"{_SWITCHING}{FILES_PROTOCOL}\r\n\r\n"
+
+    def _answer(self) -> None:
+        operation, ticket_length, json_length, length = REQUEST.unpack(self._take(REQUEST.size))
+        if operation not in _FILE_OPERATIONS or not json_length <= length <= MAX_BYTES:
+            raise ValueError("invalid frame")
+        ticket, body = self._take(ticket_length), self._take(length)
+        name, handle = self._authorize(_FILE_OPERATIONS[operation], ticket)
+        place = place_of(self._drive_id, handle)
+        try:
+            asked = msgspec.json.decode(body[:json_length], type=_FileArguments, strict=False)
+        except msgspec.DecodeError as error:
+            raise InvalidArgument(str(error)) from None
+        if asked.purpose == "pack":
+            # It is published at once, so a repetition must wait for the first attempt.
+            raise InvalidArgument("A pack is created over HTTP.")
+        if operation == CREATE:
+            drive, header = self._slot.present(), body[json_length:]
+            self._files.create(
+                drive, place, name, asked.purpose, asked.size, header, uncached=asked.uncached
+            )
+        elif operation == PUBLISH:
+            self._slot.present().publish(self._files.find(place, name), replace=asked.replace)
+        elif file := self._files.remove(place):
+            with suppress(StoreError):
+                self._slot.present().discard(file, asked.size)
+        self._send(RESPONSE.pack(0))
 
 
 def _configure(connection: socket.socket, idle_s: int) -> None:

@@ -9,7 +9,6 @@ import logging
 import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -26,20 +25,20 @@ from objstore_core.base.errors import (
     CapabilityRefused,
     InvalidArgument,
     NodeUnreachable,
-    ShardMissing,
     StoreError,
 )
 from objstore_core.base.version import FEATURES, VERSION
-from storage_nodes.formats.channel import IDLE_S, KEPT_OPEN_S, PROTOCOL
+from storage_nodes.formats.channel import FILES_PROTOCOL, IDLE_S, KEPT_OPEN_S, PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
 from storage_nodes.node import capability, scrub
-from storage_nodes.node.channel import ChannelServer, take_over
+from storage_nodes.node.channel import ChannelServer, FileChannelServer, take_over
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.history_mark import MarkRequest
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey
+from storage_nodes.node.open_files import OpenFiles, place_of
 from storage_nodes.node.slot import Slot, Slots
 from storage_nodes.stores.base import as_purpose
 
@@ -54,12 +53,6 @@ _IDLE_S = 600.0
 _PREFIX = "Objstore "
 
 
-@dataclass
-class _Opened:
-    file: OpenFile
-    used_at: float
-
-
 class HttpDoor:
     """Routes and their handlers. Files opened over HTTP belong to this object."""
 
@@ -67,12 +60,11 @@ class HttpDoor:
         self._node = node
         self._slots = slots
         self._key = key
-        # (drive, handle) -> the file and when it was last asked for.
-        self._files: dict[tuple[UUID, str], _Opened] = {}
+        self._files = OpenFiles(_MAX_OPEN_FILES)
         self._creating: dict[tuple[UUID, str], asyncio.Task[None]] = {}
         self._discarding: set[asyncio.Task[None]] = set()
         # Only its thread holds a server, so its buffers are freed when the channel ends.
-        self._channels: dict[UUID, WeakSet[ChannelServer]] = {}
+        self._channels: dict[tuple[UUID, str], WeakSet[ChannelServer]] = {}
 
     def application(self) -> web.Application:
         app = web.Application(client_max_size=MAX_BYTES, middlewares=[_errors_as_json])
@@ -112,10 +104,9 @@ class HttpDoor:
         drive: one may hang.
         """
         limit = clock.monotonic() - _IDLE_S
-        for place, opened in list(self._files.items()):
-            if opened.used_at < limit:
-                del self._files[place]
-                task = asyncio.create_task(self._discard(place[0], opened.file))
+        for place in self._files.unused_since(limit):
+            if file := self._files.remove(place):
+                task = asyncio.create_task(self._discard(place[0], file))
                 self._discarding.add(task)
                 task.add_done_callback(self._discarding.discard)
 
@@ -154,15 +145,15 @@ class HttpDoor:
 
     async def _channel(self, request: web.Request) -> web.Response:
         slot, drive = self._allowed(request, "channel", None), UUID(request.match_info["drive"])
-        if request.headers.get("Upgrade") != PROTOCOL:
+        if (protocol := request.headers.get("Upgrade", "")) not in (PROTOCOL, FILES_PROTOCOL):
             raise InvalidArgument(f"A channel needs Upgrade: {PROTOCOL}.")
-        running = self._channels.setdefault(drive, WeakSet())
+        running = self._channels.setdefault((drive, protocol), WeakSet())
         if len(running) >= _CHANNELS_PER_DRIVE:
             raise NodeUnreachable("Too many channels are open to this drive.")
         idle_s = KEPT_OPEN_S if len(running) < _CHANNELS_PER_DRIVE // 4 else IDLE_S
         connection, session = await take_over(request)
-        find_file = partial(self._file, drive)
-        server = ChannelServer(connection, session, slot, self._key.secret, find_file)
+        kind = ChannelServer if protocol == PROTOCOL else FileChannelServer
+        server = kind(connection, session, slot, self._key.secret, drive, self._files)
         running.add(server)
         threading.Thread(target=server.serve, args=(idle_s,), name="channel", daemon=True).start()
         return web.Response()  # never sent: the thread has the connection
@@ -278,26 +269,17 @@ class HttpDoor:
         size = int(request.query["size"]) if "size" in request.query else None
         header = await request.read()
         place = _place(request)
+        uncached = request.query.get("uncached") == "1"
 
-        def on_drive(drive: Drive) -> OpenFile:
-            file = drive.create(name, purpose, size, header)
-            if request.query.get("uncached") == "1":
-                drive.disk.bypass_cache(file.fd.fd)
-            return file
-
-        async def create() -> None:
-            file = await _in_drive(slot, on_drive)
-            self._files[place] = _Opened(file, clock.monotonic())
+        def create(drive: Drive) -> None:
+            self._files.create(drive, place, name, purpose, size, header, uncached=uncached)
 
         # A repeated request waits for the one before it, whose connection broke: two files under
         # one handle would share what is written.
-        if place not in self._files and place not in self._creating:
-            if len(self._files) >= _MAX_OPEN_FILES:
-                raise NodeUnreachable("Too many files are open at this node.")
-            task = self._creating[place] = asyncio.create_task(create())
+        if place not in self._creating:
+            task = self._creating[place] = asyncio.create_task(_in_drive(slot, create))
             task.add_done_callback(lambda _: self._creating.pop(place))
-        if place in self._creating:
-            await asyncio.shield(self._creating[place])
+        await asyncio.shield(self._creating[place])
         return _json(None)
 
     async def _write(self, request: web.Request) -> web.Response:
@@ -326,9 +308,9 @@ class HttpDoor:
     async def _abandon(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "abandon", _queried_name(request))
         size = int(request.query["size"]) if "size" in request.query else None
-        opened = self._files.pop(_place(request), None)
-        if opened is not None and slot.uuid is not None:
-            await self._discard(slot.uuid, opened.file, size)
+        file = self._files.remove(_place(request))
+        if file is not None and slot.uuid is not None:
+            await self._discard(slot.uuid, file, size)
         return _json(None)
 
     async def _discard(self, drive: UUID, file: OpenFile, size_bytes: int | None = None) -> None:
@@ -342,15 +324,7 @@ class HttpDoor:
     def _opened(self, request: web.Request, operation: str) -> tuple[Slot, OpenFile]:
         name = _queried_name(request)
         slot = self._allowed(request, operation, name)
-        return slot, self._file(*_place(request), name)
-
-    def _file(self, drive: UUID, handle: str, name: FileName) -> OpenFile:
-        """Channels call this from their threads, so it must not add to the dictionary."""
-        opened = self._files.get((drive, handle))
-        if opened is None or opened.file.name != name:
-            raise ShardMissing("No such file is open here.", shard=name)
-        opened.used_at = clock.monotonic()
-        return opened.file
+        return slot, self._files.find(_place(request), name)
 
     def _allowed(self, request: web.Request, operation: str, name: FileName | None) -> Slot:
         drive = UUID(request.match_info["drive"])
@@ -413,7 +387,4 @@ def _queried_name(request: web.Request) -> FileName:
 
 
 def _place(request: web.Request) -> tuple[UUID, str]:
-    handle = request.match_info["handle"]
-    if len(handle) != 32 or not set(handle) <= set("0123456789abcdef"):
-        raise InvalidArgument("handle")
-    return UUID(request.match_info["drive"]), handle
+    return place_of(UUID(request.match_info["drive"]), request.match_info["handle"])

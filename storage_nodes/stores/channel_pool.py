@@ -10,7 +10,7 @@ from uuid import UUID
 from objstore_core.base import clock
 from objstore_core.base.errors import NodeUnreachable
 from objstore_core.base.io.keepalive import probe_when_idle
-from storage_nodes.formats.channel import PROTOCOL, VERSION_2
+from storage_nodes.formats.channel import FILES_PROTOCOL, PROTOCOL, VERSION_2
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node import capability, tls
 from storage_nodes.node.tls_socket import TlsSocket
@@ -50,7 +50,7 @@ class Ticket:
 
 
 class ChannelPool:
-    """For `read` or for `write`: a read must not queue behind an fsync."""
+    """For `read`, `write` or `files`: a read must not queue behind an fsync."""
 
     def __init__(
         self,
@@ -70,8 +70,8 @@ class ChannelPool:
         self._opening: asyncio.Task[None] | None = None
         self._not_before = 0.0
 
-    def ticket(self, name: FileName, handle: str = "-") -> Ticket:
-        return Ticket(self._secret, self._operation, self._drive, name, handle)
+    def ticket(self, name: FileName, handle: str = "-", operation: str = "") -> Ticket:
+        return Ticket(self._secret, operation or self._operation, self._drive, name, handle)
 
     def stat_ticket(self, name: FileName) -> Ticket:
         return Ticket(self._secret, "stat", self._drive, name, "-")
@@ -139,9 +139,10 @@ class ChannelPool:
             name=None,
             now=clock.timestamp(),
         )
+        protocol = FILES_PROTOCOL if self._operation == "files" else PROTOCOL
         request = (
             f"GET /drives/{self._drive}/channel HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\n"
-            f"Upgrade: {PROTOCOL}\r\nAuthorization: Objstore {granted}\r\n\r\n"
+            f"Upgrade: {protocol}\r\nAuthorization: Objstore {granted}\r\n\r\n"
         )
         secured = None
         if self._uses_tls:

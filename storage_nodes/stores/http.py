@@ -20,7 +20,17 @@ from objstore_core.base import clock
 from objstore_core.base.errors import DriveGone, NodeUnreachable, ShardMissing
 from objstore_core.base.io.keepalive import probe_when_idle
 from objstore_core.base.io.malloc import unfilled
-from storage_nodes.formats.channel import READ, READ_TRASHED, REQUEST, STAT, WRITE, WRITE_SYNC
+from storage_nodes.formats.channel import (
+    ABANDON,
+    CREATE,
+    PUBLISH,
+    READ,
+    READ_TRASHED,
+    REQUEST,
+    STAT,
+    WRITE,
+    WRITE_SYNC,
+)
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability, tls
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
@@ -36,6 +46,7 @@ _CONNECTIONS_PER_NODE = 64
 # A TLS handshake costs more than several requests.
 _KEPT_OPEN_S = 600.0
 _MAX_STAT_BYTES = 1024
+_FILE_OPERATIONS = {"create": CREATE, "publish": PUBLISH, "abandon": ABANDON}
 
 
 def _new_socket(address: aiohttp.AddrInfoType) -> socket.socket:
@@ -159,6 +170,7 @@ class HttpShardStore:
         self._node = node
         self.read_channels = node.channels("read", drive)
         self.write_channels = node.channels("write", drive)
+        self.file_channels = node.channels("files", drive)
 
     @property
     def is_silent(self) -> bool:
@@ -351,6 +363,16 @@ class HttpShardFile:
         query: dict[str, str] | None = None,
         body: bytes | None = None,
     ) -> None:
+        # Only shards are frequent enough to be worth a thread at the node.
+        is_shard = isinstance(self.name, ShardName) and not self._published
+        code, channels = _FILE_OPERATIONS.get(operation), self._store.file_channels
+        if is_shard and code and (channel := await channels.acquire()):
+            ticket = channels.ticket(self.name, self._handle, operation).current()
+            arguments, header = orjson.dumps(query or {}), body or b""
+            head = REQUEST.pack(code, len(ticket), len(arguments), len(arguments) + len(header))
+            with suppress(ConnectionError):  # repeated below
+                await channel.request([head + ticket + arguments + header])
+                return
         query = {"name": str(self.name), **(query or {})}
         await self._store.ask(
             method, f"files/{self._handle}{path}", operation, self.name, query, body

@@ -9,7 +9,12 @@ from uuid import uuid4
 
 import pytest
 
-from objstore_core.base.errors import CapabilityRefused, NodeUnreachable, ShardMissing
+from objstore_core.base.errors import (
+    CapabilityRefused,
+    InvalidArgument,
+    NodeUnreachable,
+    ShardMissing,
+)
 from storage_nodes.formats.channel import MAX_BYTES, READ, REQUEST, STAT, WRITE
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
@@ -204,3 +209,67 @@ async def test_the_breaker_opens_while_a_host_is_cut_off():
         listener.listen(16)
         await until(lambda: not http.breaker.is_open)
         await http.close()
+
+
+async def file_request(store, name, operation, *, granted=None, arguments=None):
+    code, text = json.loads((REPOSITORY / "tests/golden/file-channel-1.json").read_text())[
+        operation
+    ]
+    text, header = (arguments or text).encode(), b"head" if operation == "create" else b""
+    ticket = store.file_channels.ticket(name, name.segment.hex, granted or operation).current()
+    await until(store.file_channels.pick)
+    head = REQUEST.pack(code, len(ticket), len(text), len(text + header))
+    await store.file_channels.pick().request([head, ticket, text, header])
+
+
+async def test_writing_a_shard_takes_no_http_request(store, monkeypatch):
+    await until(store.file_channels.pick)
+    monkeypatch.setattr(store, "ask", None)
+    assert await (await stored(store)).read(0, len(CONTENT)) == CONTENT
+
+
+async def test_golden_file_frames_need_their_own_capability_and_may_be_repeated(node, store):
+    name = ShardName(uuid4(), 1, 0)
+    for operation in ("create", "publish", "abandon"):
+        with pytest.raises(CapabilityRefused):
+            await file_request(store, name, operation, granted="write")
+        await file_request(store, name, operation)
+        await file_request(store, name, operation)
+    assert await (await store.open(name)).read(0, 99) == b"head"
+    with pytest.raises(ShardMissing):
+        await file_request(store, name, "publish")
+
+
+async def test_overlapping_creations_leave_one_draft(node, store):
+    name, drafts = ShardName(uuid4(), 1, 0), node.paths[0] / "tmp"
+    for _ in range(10):
+        await asyncio.gather(*(file_request(store, name, "create") for _ in range(8)))
+        assert len(list(drafts.glob(f"{name}.*"))) == 1
+        await file_request(store, name, "abandon")
+    assert not list(drafts.glob(f"{name}.*"))
+
+
+@pytest.mark.parametrize("arguments", ["{", "[]", '{"size":"x"}', '{"purpose":"pack"}'])
+async def test_invalid_file_arguments_are_refused(store, arguments):
+    with pytest.raises(InvalidArgument):
+        await file_request(store, ShardName(uuid4(), 1, 0), "create", arguments=arguments)
+
+
+async def test_a_file_begun_on_a_channel_that_breaks_is_published_over_http(node):
+    store, name = node.http(), ShardName(uuid4(), 1, 0)
+    await until(store.file_channels.pick)
+    file = await store.create(name, purpose="shard", header=b"kept")
+    breaking = store.file_channels.pick().request([REQUEST.pack(READ, 0, 0, 0)])
+    await file.publish()
+    assert isinstance(breaking.exception(), ConnectionError)
+    assert await (await store.open(name)).read(0, 10) == b"kept"
+    await store.close()
+
+
+async def test_a_node_without_file_channels_keeps_its_data_channels(node, monkeypatch):
+    monkeypatch.setattr(channel_pool, "FILES_PROTOCOL", "objstore-files/99")
+    store = await connected(node.http())
+    assert await (await stored(store)).read(0, len(CONTENT)) == CONTENT
+    assert store.file_channels.pick() is None
+    assert store.write_channels.pick() is not None
+    await store.close()
