@@ -314,7 +314,8 @@ def read(s3, bucket, key, **options):
 
 
 def keys_of(cell, bucket):
-    return [one["Key"] for one in cell.patient.list_object_versions(Bucket=bucket)["Versions"]]
+    listed = cell.patient.list_object_versions(Bucket=bucket)
+    return [one["Key"] for one in listed.get("Versions", ())]
 
 
 def fail_over(source, at, *buckets, **options):
