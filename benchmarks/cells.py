@@ -144,10 +144,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--local-only", action="store_true", help="Skip forwarding and moves.")
+    parser.add_argument("--forwarding-only", action="store_true", help="Skip all but forwarding.")
     options = parser.parse_args()
     rounds = options.rounds
     with joined_pair() as (east, west):
         asyncio.run(prepare(east.access))
+        if options.forwarding_only:
+            wait_until_idle(east.home)
+            measure_forwarding(east, west, rounds)
+            return
         with own_store() as alone:
             asyncio.run(prepare(alone.access))
             for store in (east, alone):

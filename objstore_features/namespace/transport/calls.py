@@ -45,7 +45,7 @@ class Response:
         assert self._connection is not None
         piece = await self._pool.wait(self._connection, self._connection.read())
         progress.advance()
-        return piece
+        return bytes(piece)
 
     async def close(self) -> None:
         connection, self._connection = self._connection, None

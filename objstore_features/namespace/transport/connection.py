@@ -12,9 +12,13 @@ from typing import NamedTuple, cast
 
 import httptools
 
+from objstore_core.base.io.malloc import unfilled
+
 Headers = list[tuple[bytes, bytes]]
 
 _READ_AHEAD_BYTES = 1 << 20
+_PARSED_BYTES = 32 << 10
+_PIECE_BYTES = 256 << 10
 _BODILESS = frozenset({204, 304})
 
 
@@ -26,8 +30,12 @@ class Head(NamedTuple):
         return next((value for sent, value in self.headers if sent.lower() == name), None)
 
 
-class Connection(asyncio.Protocol):
-    """One request at a time. Its methods raise `ConnectionError` once the peer is gone."""
+class Connection(asyncio.BufferedProtocol):
+    """One request at a time. Its methods raise `ConnectionError` once the peer is gone.
+
+    The rest of a body of known length bypasses the parser. TLS decrypts it into the buffers that
+    `read` returns.
+    """
 
     _transport: asyncio.Transport
 
@@ -40,7 +48,10 @@ class Connection(asyncio.Protocol):
         self._parser: httptools.HttpResponseParser | None = None
         self._head: Head | None = None
         self._headers: Headers = []
-        self._pieces: deque[bytes] = deque()
+        self._pieces: deque[bytes | memoryview] = deque()
+        self._buffer = memoryview(b"")
+        # Of a body with a Content-Length; otherwise 0.
+        self._missing_bytes = 0
         self._buffered_bytes = 0
         self._is_head_request = self._keeps_alive = False
         self._readable = asyncio.Event()
@@ -56,6 +67,11 @@ class Connection(asyncio.Protocol):
     def is_drained(self) -> bool:
         """Whether the whole response has been read."""
         return self.is_response_complete and not self._pieces
+
+    @property
+    def has_piece(self) -> bool:
+        """Whether `read` has bytes to return without waiting."""
+        return bool(self._pieces)
 
     def begin(self, method: str, target: bytes, headers: Headers, body: bytes = b"") -> None:
         """Send a request's head, and the start of its body."""
@@ -77,7 +93,7 @@ class Connection(asyncio.Protocol):
             await self._wait()
         return self._head
 
-    async def read(self) -> bytes:
+    async def read(self) -> bytes | memoryview:
         """The next piece of the response's body; empty at its end."""
         while not self._pieces:
             if self.is_response_complete:
@@ -112,14 +128,31 @@ class Connection(asyncio.Protocol):
         self.is_closed, self._parser = True, None
         self.close()
 
-    def data_received(self, data: bytes) -> None:
+    def get_buffer(self, sizehint: int) -> memoryview:
+        if not self._buffer:
+            size = min(self._missing_bytes, _PIECE_BYTES) or _PARSED_BYTES
+            self._buffer = memoryview(unfilled(size))
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        received = self._buffer[:nbytes]
+        if self._missing_bytes:
+            self._buffer = self._buffer[nbytes:]
+            self.on_body(received)
+            self.is_response_complete = not self._missing_bytes
+        else:
+            self._parse(received)
+            if self._missing_bytes:
+                self._buffer = memoryview(b"")  # the next one must end with the body
+        self._readable.set()
+
+    def _parse(self, data: memoryview) -> None:
         try:
             if self._parser is None or self.is_response_complete:
                 raise httptools.HttpParserError("Nothing was asked.")
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
             self.close()
-        self._readable.set()
 
     def pause_writing(self) -> None:
         self._writable.clear()
@@ -140,8 +173,11 @@ class Connection(asyncio.Protocol):
             return
         self._head, self._keeps_alive = Head(status, headers), self._parser.should_keep_alive()
         self.is_response_complete = self._is_head_request or status in _BODILESS
+        if not self.is_response_complete and self._head.get(b"transfer-encoding") is None:
+            self._missing_bytes = int(self._head.get(b"content-length") or 0)
 
-    def on_body(self, body: bytes) -> None:
+    def on_body(self, body: bytes | memoryview) -> None:
+        self._missing_bytes = max(0, self._missing_bytes - len(body))
         was_full = self._buffered_bytes > _READ_AHEAD_BYTES
         self._pieces.append(body)
         self._buffered_bytes += len(body)

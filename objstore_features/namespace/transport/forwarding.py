@@ -160,7 +160,10 @@ class _Relay:
             headers.append((STALE_HEADER, b"true"))
         await self._send({"type": "http.response.start", "status": head.status, "headers": headers})
         while True:
-            piece = await self._pool.wait(connection, connection.read())
+            if connection.has_piece:
+                piece = await connection.read()
+            else:
+                piece = await self._pool.wait(connection, connection.read())
             metrics.namespace_bytes.add(("in",), by=len(piece))
             has_more = not connection.is_drained
             async with asyncio.timeout(config().s3.idle_timeout_s):
