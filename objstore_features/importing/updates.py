@@ -7,6 +7,8 @@ from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
+import msgspec
+
 from buckets.values import BucketView
 from objects.access.parameters import Parameters
 from objects.engine.amending import amend
@@ -117,7 +119,9 @@ class ImportedCopy:
         assert found.version is not None
         given = replace(given, version_id=found.version.wire_id)
         needed = [
-            replace(one, operation=operation, parameters=given, version=found.version)
+            msgspec.structs.replace(
+                one, operation=operation, parameters=given, version=found.version
+            )
             for one in wanted
         ]
         permissions.require(found, INTERNAL, self._key, needed)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from buckets.configuration.acl import BUCKET_OWNER, FULL_CONTROL, OWNER, Acl, Grant
 from buckets.configuration.replication import REPLICA
@@ -80,13 +81,11 @@ async def authorize(
             wanted += _for_new(writer, draft)
         elif is_newer:
             wanted += _for_amendment(writer, old, draft)
-        parameters = replace(
-            Parameters.of_draft(draft),
-            lock=lock,
-            encryption=_encryption(store, writer.bucket, manifest, draft, old),
-            storage_class=(old or draft).storage_class,
-            version_id=old.wire_id if old else None,
-        )
+        parameters = Parameters.of_draft(draft)
+        parameters.lock = lock
+        parameters.encryption = _encryption(store, writer.bucket, manifest, draft, old)
+        parameters.storage_class = (old or draft).storage_class
+        parameters.version_id = old.wire_id if old else None
         wanted = [replace(one, parameters=parameters, version=old) for one in wanted]
     permissions.require(writer.found, writer.client, key, wanted)
     require_acl_accepted(writer.found, draft.acl)

@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from copy import copy
-from dataclasses import dataclass, replace
+from dataclasses import replace
+
+import msgspec
 
 from buckets.values import BucketView
 from objects.access.authorization import check_now_and_at_commit
@@ -38,8 +40,7 @@ _OBJECT_KEYS = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Permission:
+class Permission(msgspec.Struct, frozen=True):
     """An action with its effective condition keys. Without `needs_allow`, only a Deny refuses."""
 
     action: str
