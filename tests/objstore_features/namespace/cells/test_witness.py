@@ -27,7 +27,7 @@ def witness(home, *arguments):
     assert process.returncode == 0
 
 
-def test_a_witness_lets_one_of_two_cells_take_over_from_the_other(east, west, tmp_path):
+def test_a_witness_lets_one_of_two_cells_take_over_from_the_other(east, west, tmp_path, capfd):
     bucket, address = east.bucket(versioned=True), f"127.0.0.1:{free_ports(2)[0]}"
     add_standby(bucket, east, west)
     turning_on = ("namespace", "set", "--auto-failover", "on")
@@ -36,11 +36,9 @@ def test_a_witness_lets_one_of_two_cells_take_over_from_the_other(east, west, tm
     assert (started["state"], started["max_lag_s"]) == ("starting", 300)
     with witness(tmp_path, started["witness_token"]):
         west.wait(lambda: west.sql("SELECT FROM namespace_holding WHERE leased <> ''"), "the lease")
-    emptied = tmp_path / "emptied"
-    refused = subprocess.run(
-        command_of(emptied, started["witness_token"]), capture_output=True, text=True, check=False
-    )
-    assert (refused.returncode, "has lost its data" in refused.stderr) == (1, True)
+    emptied = command_of(tmp_path / "emptied", started["witness_token"])
+    refused = subprocess.run(emptied, timeout=45, check=False)
+    assert (refused.returncode, "has lost its data" in capfd.readouterr().err) == (1, True)
     with witness(tmp_path):
         west.wait(lambda: "lease service" not in west.problems(), "the witness to return")
         put(east, bucket, "k")
