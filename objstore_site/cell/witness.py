@@ -14,7 +14,7 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument, StoreError
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.lease_service import WITNESS, LeaseService
-from objstore_core.base.settings.flags import settings_parser
+from objstore_core.base.settings.flags import consume_flags, settings_parser
 from objstore_site.cell.leases import first_start
 from objstore_site.cell.leases.member import Member
 from objstore_site.failover.members import taken_port
@@ -49,8 +49,9 @@ def build_parser() -> argparse.ArgumentParser:
 def main() -> int:
     """Until it is stopped, or etcd exits."""
     arguments = build_parser().parse_args()
-    home = config().home
     try:
+        consume_flags(sys.argv[1:])
+        home = config().home
         member = _member(home / "witness", arguments.token, arguments.listen)
         signal.signal(signal.SIGTERM, signal.default_int_handler)
         asyncio.run(first_start.refuse_lost_data(member))

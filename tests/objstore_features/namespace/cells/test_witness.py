@@ -9,7 +9,7 @@ import pytest
 from tests.support.cells import add_standby, put, read, wait_for_standby, wait_until_connected
 from tests.support.local_store import free_ports
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(900)]
 
 
 def command_of(home, *arguments):
