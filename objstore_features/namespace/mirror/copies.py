@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Any
 from uuid import UUID, uuid4
 
 from django.db import IntegrityError, transaction
+from django.db.models import Max
 
 from buckets import control
 from buckets.directory import COPIES, DIVERGED, INCOMING, ORPHANED, STANDBY
@@ -206,10 +208,17 @@ def changed_here(bucket_id: str, rows: list[items.Row]) -> set[str]:
     )
     null_rows = [row for row in rows if row.get("is_null")]
     written = pending.filter(kind=PendingItem.VERSION, key__in=[row["key"] for row in null_rows])
-    keys = set(written.values_list("key", flat=True)) if null_rows else set()
-    if keys and Bucket.objects.filter(pk=bucket_id, versioning="Enabled").exists():
-        keys = set()  # nothing replaces a null version there
-    return {str(id_) for id_ in by_id} | {row["id"] for row in null_rows if row["key"] in keys}
+    changed = dict(written.values_list("key").annotate(Max("since"))) if null_rows else {}
+    if changed and Bucket.objects.filter(pk=bucket_id, versioning="Enabled").exists():
+        changed = {}  # nothing replaces a null version there
+    replaced = [row for row in null_rows if _is_older(row, changed.get(row["key"]))]
+    return {str(id_) for id_ in by_id} | {row["id"] for row in replaced}
+
+
+def _is_older(row: items.Row, change: datetime | None) -> bool:
+    """A change here does not replace what the other cell wrote after it."""
+    written = row.get("last_modified")
+    return change is not None and (written is None or datetime.fromisoformat(written) <= change)
 
 
 def _incarnation(bucket_id: str) -> str:

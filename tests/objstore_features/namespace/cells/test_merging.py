@@ -144,10 +144,18 @@ def test_deleting_a_null_version_covers_the_earlier_ones_that_have_not_arrived(e
                      SELECT id FROM namespace_mirror WHERE bucket_name IN (%s, %s))"""
         east.wait(lambda: ("rewritten",) in east.sql(f"SELECT key {pending}", *buckets), "the feed")
         east.sql(f"DELETE {pending}", *buckets)
+        # Of two writes of one key, the later wins.
+        for first, second in ((east, west), (west, east)):
+            for bucket in buckets:
+                put(first, bucket, f"won-{second.name}", b"earlier")
+            time.sleep(1)
+            for bucket in buckets:
+                put(second, bucket, f"won-{second.name}", b"later")
     wait_until_connected(east, west)
     for bucket in buckets:
         wait_until_moved(bucket, west, east)
-    assert [keys_of(east, plain), keys_of(east, suspended)] == [["kept", "rewritten"]] * 2
+        assert {*keys_of(east, bucket)} == {"kept", "rewritten", "won-east", "won-west"}
+        assert {read(east.patient, bucket, key) for key in ("won-east", "won-west")} == {b"later"}
 
     # Without a mirror, nothing can arrive.
     count = "SELECT count(*) FROM namespace_tombstone"
