@@ -5,7 +5,6 @@ The runner keeps the listening sockets open, so clients wait in the backlog betw
 
 from __future__ import annotations
 
-import asyncio
 import mmap
 import socket
 from collections.abc import Callable, Sequence
@@ -47,6 +46,8 @@ class IdleTimer:
         self, servers: Callable[[], Sequence[_Server]], is_busy: Callable[[], bool]
     ) -> None:
         """Return when the servers are closed and have no connection. Touch it at each accept."""
+        import asyncio  # noqa: PLC0415  the metrics port has no event loop
+
         while not self.has_expired(is_busy=is_busy()):  # noqa: ASYNC110  no event says so
             await asyncio.sleep(_CHECK_EVERY_S)
         for server in servers():

@@ -6,31 +6,17 @@ halfway between two base backups.
 
 from __future__ import annotations
 
-from datetime import datetime
-
 from django.db.models.functions import Now
 
 from objstore_core.base.errors import BackupDamaged, StoreError
 from objstore_features.backup import archiver, maintenance, restore_test
 from objstore_features.backup.destinations.base import Check
 from objstore_features.backup.destinations.opening import open_destination
-from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.due import newest_in_chain
+from objstore_features.backup.models import BackupState
 from objstore_features.backup.postgres import primary as primaries
-from objstore_features.backup.settings import effective
 
-RETRY_S = 900.0
 _LOCK_WAIT_S = 600.0
-
-
-def is_due(state: BackupState, now: datetime) -> bool:
-    """Whether to test the chain now."""
-    if _newest(state) is None:
-        return False
-    if state.test_attempted and abs(now - state.test_attempted).total_seconds() < RETRY_S:
-        return False
-    if state.tested is None or state.tested_branch != state.branch:
-        return True
-    return (now - state.tested).total_seconds() >= effective().interval_s / 2
 
 
 def run(check: Check) -> None:
@@ -42,7 +28,7 @@ def run(check: Check) -> None:
         # The test then has to find a commit of the current timeline.
         archiver.archive_new_wal(check, wait_s=_LOCK_WAIT_S)
         state = BackupState.load()
-        if (newest := _newest(state)) is None:
+        if (newest := newest_in_chain(state)) is None:
             return
         try:
             with open_destination() as destination:
@@ -69,8 +55,3 @@ def run(check: Check) -> None:
 def record_pass(branch: str) -> None:
     """A restore has reached the chain and timeline that `BackupState.branch` named."""
     BackupState.change(tested=Now(), tested_branch=branch, test_attempted=None, test_error="")
-
-
-def _newest(state: BackupState) -> Backup | None:
-    live = Backup.objects.filter(state=Backup.State.VERIFIED, chain=state.chain).exclude(chain="")
-    return live.order_by("finished").last()

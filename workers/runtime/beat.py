@@ -18,7 +18,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import FAMILIES
-from objstore_features.backup import schedule as backup_schedule
+from objstore_features.backup import due as backups_due
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ def _settings() -> dict[str, float | bool]:
     return {
         "trash_s": jobs.trash_s,
         "compact_after_s": jobs.compact_after_s,
-        "backup_is_due": backup_schedule.has_work(),
+        "backup_is_due": backups_due.has_work(),
     }
 
 

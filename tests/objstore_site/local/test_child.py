@@ -230,9 +230,9 @@ def test_a_fork_server_that_cannot_load_is_a_death_with_a_reason(tmp_path: Path)
     server.end()
 
 
-def test_the_console_is_loaded_on_request_and_exit_handlers_still_run(tmp_path):
+def test_the_worker_is_loaded_on_request_and_exit_handlers_still_run(tmp_path):
     server = ForkServer(Interpreter(environment=os.environ, directory=REPOSITORY), tmp_path / "log")
-    code = "import atexit, sys; atexit.register(print, 'objstore_site.urls' in sys.modules)"
+    code = "import atexit, sys; atexit.register(print, 'celery.apps.worker' in sys.modules)"
     command, output = ["tests.support.run_code", f"{code}; sys.exit(3)"], tmp_path / "output"
     try:
         assert server.start(command, output).wait() == 3

@@ -1,0 +1,57 @@
+"""Whether a base backup or a restore test is due. The scheduler asks without loading either."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from objstore_core.base import backoff
+from objstore_core.django_helpers import statements
+from objstore_features.backup.models import Backup, BackupState
+from objstore_features.backup.settings import effective
+
+# Between two attempts. It doubles with each failure, up to the second value.
+RETRY_S, MAX_RETRY_S = 300.0, 3600.0
+TEST_RETRY_S = 900.0
+
+
+def has_work() -> bool:
+    """Whether a base backup or a restore test is due."""
+    if not effective().enabled:
+        return False
+    state, now = BackupState.load(), statements.one("SELECT now()")
+    return is_due(state, now) or is_test_due(state, now)
+
+
+def is_due(state: BackupState, now: datetime) -> bool:
+    """Whether to take a base backup now."""
+    settings = effective()
+    if state.attempted is None:
+        # A restored database has a destination, and archives no WAL until its next base backup.
+        if not state.destination and (now - state.created).total_seconds() < settings.first_after_s:
+            return False
+    else:
+        failures, seed = max(state.failures, 1), state.attempted.timestamp()
+        wait_s = backoff.delay_s(failures, RETRY_S, MAX_RETRY_S, seed=seed)
+        if abs(now - state.attempted).total_seconds() < min(wait_s, settings.interval_s):
+            return False
+    newest = Backup.objects.filter(state=Backup.State.VERIFIED).order_by("finished").last()
+    if newest is None or now - newest.finished >= timedelta(seconds=settings.interval_s):
+        return True
+    # After a gap, only a new base backup makes the present restorable again.
+    return not state.wal_unavailable and (not state.chain or newest.chain != state.chain)
+
+
+def is_test_due(state: BackupState, now: datetime) -> bool:
+    """Whether to test the chain now."""
+    if newest_in_chain(state) is None:
+        return False
+    if state.test_attempted and abs(now - state.test_attempted).total_seconds() < TEST_RETRY_S:
+        return False
+    if state.tested is None or state.tested_branch != state.branch:
+        return True
+    return (now - state.tested).total_seconds() >= effective().interval_s / 2
+
+
+def newest_in_chain(state: BackupState) -> Backup | None:
+    live = Backup.objects.filter(state=Backup.State.VERIFIED, chain=state.chain).exclude(chain="")
+    return live.order_by("finished").last()
