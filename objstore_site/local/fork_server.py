@@ -19,6 +19,7 @@ import json
 import logging
 import os
 import runpy
+import select
 import signal
 import socket
 import subprocess
@@ -253,7 +254,12 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
 
     dying_with_us = privileges.dying_with(os.getpid(), signal.SIGTERM)
     signal.signal(signal.SIGCHLD, tell_deaths)
+    # Python would not run the handler of a signal that arrives just before a blocking call.
+    woken, wake = os.pipe2(os.O_NONBLOCK)
+    signal.set_wakeup_fd(wake, warn_on_full_buffer=False)
     while True:
+        while woken in select.select([orders, woken], [], [])[0]:
+            os.read(woken, _MOST_BYTES)
         order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, _MAX_DESCRIPTORS)
         if not order:
             return []
@@ -274,6 +280,9 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
         with suppress(OSError):
             news_of_it.send(str(pid).encode())
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGCHLD})
+    signal.set_wakeup_fd(-1)
+    os.close(woken)
+    os.close(wake)
     dying_with_us()
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGCHLD})
