@@ -67,6 +67,7 @@ nav:
       - rest-api.md
       - object-operations.md
       - events.md
+      - brokers.md
       - select.md
       - graphql.md
       - swift.md

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Container, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Self
 from urllib.parse import unquote_plus
 from uuid import uuid4
@@ -14,6 +14,7 @@ from buckets.configuration.document import Document, is_xml_text
 from objstore_core.base.errors import InvalidArgument, OperationNotImplemented
 
 MAX_RULES = 100
+BROKER_KINDS = ("kafka", "amqp", "nats", "mqtt")
 EVENTS = (
     "s3:ObjectCreated:Put",
     "s3:ObjectCreated:Post",
@@ -103,6 +104,28 @@ class NotificationRule:
     def target(self) -> str:
         of_minio = _MINIO_ARN.fullmatch(self.arn)
         return of_minio[1] if of_minio else self.arn.rpartition(":")[2]
+
+    @property
+    def broker_kind(self) -> str | None:
+        """The kind of broker that an ARN in MinIO's form ends with."""
+        kind = self.arn.rpartition(":")[2]
+        return kind if kind in BROKER_KINDS and _MINIO_ARN.fullmatch(self.arn) else None
+
+    def qualified(self) -> Self:
+        """The rule with the target NAME.KIND, if its ARN ends with a broker's NAME:KIND.
+
+        In MinIO, targets of different kinds may share a name, such as PRIMARY.
+        """
+        start, _, kind = self.arn.rpartition(":")
+        arn = f"{start}.{kind}:{kind}"
+        return replace(self, arn=arn) if self.broker_kind and _MINIO_ARN.fullmatch(arn) else self
+
+    @property
+    def public_arn(self) -> str:
+        """The ARN as it was before `qualified`. Clients find their rules by it."""
+        if kind := self.broker_kind:
+            return re.sub(rf"\.{kind}:{kind}$", f":{kind}", self.arn)
+        return self.arn
 
     def matches(self, event: str, key: str) -> bool:
         return (

@@ -108,6 +108,22 @@ def measure() -> None:
     metrics.events_lag.values = {(name,): one.lag_s for name, one in found.items()}
 
 
+def record_progress(target: EventTarget, delivered: list[int], error: str) -> None:
+    """Take the delivered events off the queue, and set or clear the target's last error."""
+    Delivery.objects.filter(id__in=delivered).delete()
+    row = EventTarget.objects.filter(pk=target.pk)
+    if error:
+        row.update(last_error=error)
+    elif delivered and not failing(target).exists():
+        row.exclude(last_error="").update(last_error="")
+    metrics.events_delivered.add((target.name,), by=len(delivered))
+
+
+def describe_failure(event: Delivery, error: SendFailed) -> str:
+    """The text of a target's last error."""
+    return f"{event.bucket}/{event.key}: {str(error)[:500]}"
+
+
 def record_failure(event: Delivery, error: SendFailed) -> None:
     """Schedule the event's retry, or make it a dead letter."""
     attempts = event.attempts + 1

@@ -15,7 +15,6 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from objstore_core.base import clock
-from objstore_core.base.observability import metrics
 from objstore_features.events import delivery, minio_records
 from objstore_features.events.models import Delivery, EventTarget
 from objstore_features.events.senders import Send, SendFailed
@@ -48,7 +47,8 @@ def send_due(target: EventTarget, send: Send) -> Generator[int, None, None]:
             dispatcher.finish()
 
 
-def _message(event: Delivery) -> dict[str, Any]:
+def message_of(event: Delivery) -> dict[str, Any]:
+    """The record in the envelope of its format."""
     record = event.record
     if record.get("eventSource") != minio_records.SOURCE:
         return {"Records": [record]}
@@ -92,14 +92,8 @@ class _Dispatcher:
     def save(self) -> int:
         """Take the delivered events off the queue, and return how many they were."""
         delivered, self._delivered = self._delivered, []
-        Delivery.objects.filter(id__in=delivered).delete()
-        row = EventTarget.objects.filter(pk=self._target.pk)
-        if self._error:
-            row.update(last_error=self._error)
-        elif delivered and not delivery.failing(self._target).exists():
-            row.exclude(last_error="").update(last_error="")
+        delivery.record_progress(self._target, delivered, self._error)
         self._error = ""
-        metrics.events_delivered.add((self._target.name,), by=len(delivered))
         return len(delivered)
 
     def finish(self) -> None:
@@ -124,7 +118,7 @@ class _Dispatcher:
     def _start(self, event: Delivery) -> bool:
         """Whether the event has been delivered already, so that its key's next one may follow."""
         is_prompt = not self._in_flight
-        sending = self._threads.submit(self._send, _message(event))
+        sending = self._threads.submit(self._send, message_of(event))
         self._in_flight[sending] = event
         wait([sending], OVERTAKE_AFTER_S if is_prompt else _OVERTAKE_AGAIN_AFTER_S)
         self._collect(timeout_s=0)
@@ -145,7 +139,7 @@ class _Dispatcher:
 
     def _failed(self, event: Delivery, error: SendFailed) -> None:
         delivery.record_failure(event, error)
-        self._error = f"{event.bucket}/{event.key}: {str(error)[:500]}"
+        self._error = delivery.describe_failure(event, error)
         if event.retry_at is None:
             self._new_failures += 1
         else:

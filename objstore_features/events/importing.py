@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Generator, Iterator
+from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
@@ -46,11 +47,12 @@ def _carry(client: RemoteClient, bucket: BucketView, actor: str, is_dry: bool) -
     answer = settings.read(client, "get_bucket_notification_configuration", bucket.name)
     if "EventBridgeConfiguration" in answer:
         yield SETTING, "EventBridge is not supported."
+    webhooks = cache(partial(minio_admin.webhooks, client))
     wanted: dict[str, NotificationRule] = {}
     for field, (element, arn_field) in _ELEMENTS.items():
         for given in answer.get(field, ()):
             if rule := (yield from _convert(given, element, given.get(arn_field, ""))):
-                wanted[rule.id] = rule
+                wanted[rule.id] = _resolve(rule, bucket, webhooks)
     if not wanted:
         return
     kept = bucket.configuration.get(Notifications)
@@ -61,7 +63,6 @@ def _carry(client: RemoteClient, bucket: BucketView, actor: str, is_dry: bool) -
     if own.keys() == wanted.keys():
         return
     settings.require(bucket, "PutBucketNotificationConfiguration")
-    webhooks = cache(partial(minio_admin.webhooks, client))
     usable: dict[str, bool] = {}
     for rule in wanted.values():
         if rule.target not in usable:
@@ -102,6 +103,19 @@ def _convert(
     except StoreError as error:
         yield SETTING, f"The rule for {arn:.200} was left out: {reason_of(error)}"
         return None
+
+
+def _resolve(
+    rule: NotificationRule, bucket: BucketView, webhooks: Callable[[], dict[str, Webhook]]
+) -> NotificationRule:
+    """A broker's rule must not go to the webhook that has the same name at MinIO."""
+    if rule.broker_kind is None:
+        return rule
+    kinds = dict(targets.usable_by(bucket.canonical_id).values_list("name", "kind"))
+    with suppress(StoreError, ClientError, BadAnswer):  # the key may lack admin rights
+        if kinds.get(rule.target) == "webhook" and rule.target in webhooks():
+            return rule.qualified()
+    return targets.resolve(rule, kinds)
 
 
 def _meaning(rule: NotificationRule) -> tuple[str, set[str], str, str]:

@@ -17,6 +17,10 @@ class EventTarget(models.Model):
         WEBHOOK = "webhook"
         REDIS = "redis"
         CELERY = "celery"
+        KAFKA = "kafka"
+        AMQP = "amqp", "AMQP"
+        NATS = "nats", "NATS"
+        MQTT = "mqtt", "MQTT"
 
     class Format(models.TextChoices):
         S3 = "s3", "S3"

@@ -21,6 +21,7 @@ from objstore_core.base import clock
 from objstore_core.base.io import deadline
 from objstore_core.base.outbound import for_urllib3, policy
 from objstore_core.base.settings.redis_url import RedisAddress
+from objstore_features.events.brokers.options import BrokerOptions
 
 # For the whole exchange of one message, connecting included.
 TIMEOUT_S = 5.0
@@ -33,8 +34,11 @@ Send = Callable[[dict[str, Any]], None]
 
 
 @dataclass(frozen=True, kw_only=True)
-class Destination:
-    """`secret` and `token` are for webhooks, `stream` for Redis, `task` and `queue` for Celery."""
+class Destination(BrokerOptions):
+    """`secret` and `token` are for webhooks, `stream` for Redis, `task` and `queue` for Celery.
+
+    NATS takes a `token` too.
+    """
 
     url: str = field(repr=False)
     secret: str = field(default="", repr=False)
@@ -50,10 +54,19 @@ class SendFailed(Exception):
     In an outage the target would fail every event. Any other failure may be this event's own.
     """
 
-    def __init__(self, reason: str, status: int | None = None, *, is_outage: bool = False) -> None:
+    def __init__(
+        self,
+        reason: str,
+        status: int | None = None,
+        *,
+        is_outage: bool = False,
+        is_rejection: bool = False,
+    ) -> None:
         super().__init__(reason)
         self.is_outage = is_outage
-        self.is_rejection = status is not None and status < 500 and status not in (408, 429)
+        self.is_rejection = is_rejection or (
+            status is not None and status < 500 and status not in (408, 429)
+        )
 
 
 def _bounded(name: str, send: Send, *, is_outage: bool) -> Send:

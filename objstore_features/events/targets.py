@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 import re
 import secrets
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
+from importlib import import_module
+from typing import Any
 
 from django.db import IntegrityError, transaction
 from django.db.models import Q, QuerySet
 from urllib3.util import parse_url
 
-from buckets.configuration.notifications import Notifications
+from buckets.configuration.notifications import BROKER_KINDS, NotificationRule, Notifications
 from buckets.models import Bucket, BucketDocument
 from buckets.values import BucketView
 from objects.access import authorization
@@ -38,10 +40,15 @@ from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import accounts, audit
 from objstore_core.tenants.keyring import keyring
 from objstore_features.events import fan_out
+from objstore_features.events.brokers.options import OPTIONS, options_of
 from objstore_features.events.models import EventTarget
 from objstore_features.events.senders import SENDERS, Destination, Send, SendFailed
 
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,63}")
+# Its modules are imported on demand, because every gateway loads this one.
+_BROKERS = "objstore_features.events.brokers"
+# These decide who gets a target's credentials.
+_PEER_FIELDS = ("url", "ca_cert", "tls_skip_verify")
 _REDIS_SCHEMES = ("redis", "rediss", "unix")
 _SCHEMES = {
     "webhook": ("http", "https"),
@@ -66,13 +73,14 @@ def add(
     """
     check(name, kind, destination)
     target = find(name) if update else EventTarget(name=name)
+    was_webhook = target.kind == "webhook"
     target.kind, target.address = kind, _checked_host(kind, destination)
     if format is not None and format not in EventTarget.Format.values:
         raise InvalidArgument(f"The format is one of {', '.join(EventTarget.Format.values)}.")
     target.format = format or target.format
     if tenant:
         target.tenant = accounts.find_tenant(tenant)
-    if kind == "webhook" and update and not destination.token:
+    if kind == "webhook" and was_webhook and not destination.token:
         destination = replace(destination, token=_destination(target).token)
     if kind == "webhook" and not destination.secret:
         kept = _destination(target).secret if update else ""
@@ -96,7 +104,7 @@ def add(
 
 @transaction.atomic
 def change(
-    name: str, *, tenant: str | None = None, format: str | None = None, actor: str, **changes: str
+    name: str, *, tenant: str | None = None, format: str | None = None, actor: str, **changes: Any
 ) -> EventTarget:
     """Change only what is given. `changes` are fields of `Destination`.
 
@@ -122,9 +130,11 @@ def change(
     return target
 
 
-def settings(target: EventTarget) -> dict[str, str]:
-    """The fields of its `Destination`, including the secrets."""
-    return asdict(_destination(target))
+def settings(target: EventTarget) -> dict[str, Any]:
+    """The fields of its `Destination`, including the secrets, without other brokers' options."""
+    foreign = OPTIONS.keys() - options_of(target.kind).keys()
+    fields = asdict(_destination(target))
+    return {name: value for name, value in fields.items() if name not in foreign}
 
 
 def public_settings(target: EventTarget) -> dict[str, object]:
@@ -134,6 +144,9 @@ def public_settings(target: EventTarget) -> dict[str, object]:
     except BadFormat:  # sealed with a lost master key; the target can still be shown and removed
         return {}
     shown = {name: getattr(destination, name) for name in ("stream", "task", "queue")}
+    for name, option in options_of(target.kind).items():
+        value = getattr(destination, name)
+        shown |= {f"has_{name}": bool(value)} if option.is_secret else {name: value}
     return shown | {"has_token": bool(destination.token)}
 
 
@@ -188,7 +201,7 @@ def dependents(target: EventTarget) -> Iterator[Dependent]:
 
 
 def connect(target: EventTarget) -> AbstractContextManager[Send]:
-    return SENDERS[target.kind](f"event target {target.name}", _destination(target))
+    return _sender(f"event target {target.name}", target.kind, _destination(target))
 
 
 def send_test(name: str) -> None:
@@ -196,16 +209,26 @@ def send_test(name: str) -> None:
     _send_test(connect(find(name)))
 
 
-def test_settings(existing: str | None, kind: str, *, actor: str, **given: str) -> None:
+def test_settings(existing: str | None, kind: str, *, actor: str, **given: Any) -> None:
     """`send_test` for a new target, or an existing one with these changes, without saving it."""
     target = find(existing) if existing else None
-    stored = _destination(target) if target else Destination(url="", secret=secrets.token_hex())
+    stored = _destination(target) if target else Destination(url="")
+    if target is None and kind == "webhook":
+        stored = replace(stored, secret=secrets.token_hex())
     kind, destination = target.kind if target else kind, replace(stored, **given)
     address = _checked_host(kind, destination)
-    if target and destination.url != stored.url:
+    if target and any(getattr(destination, name) != getattr(stored, name) for name in _PEER_FIELDS):
         # Stored credentials go to a new address, which must leave a trace as an update does.
         audit.record(actor, "event_target.test", target.name, address=address)
-    _send_test(SENDERS[kind](f"event target at {address}", destination))
+    _send_test(_sender(f"event target at {address}", kind, destination))
+
+
+def _sender(name: str, kind: str, destination: Destination) -> AbstractContextManager[Send]:
+    if kind not in BROKER_KINDS:
+        return SENDERS[kind](name, destination)
+    connections = import_module(f"{_BROKERS}.connections")
+    sender: AbstractContextManager[Send] = connections.sender(name, kind, destination)
+    return sender
 
 
 def _send_test(connection: AbstractContextManager[Send]) -> None:
@@ -234,18 +257,29 @@ async def configure(
     found = await authorization.authorize(store, who, "PutBucketNotificationConfiguration", name)
 
     def apply(bucket: BucketView) -> None:
-        usable = set(usable_by(bucket.canonical_id).values_list("name", flat=True))
-        if unknown := {rule.target for rule in notifications.rules} - usable:
+        usable = dict(usable_by(bucket.canonical_id).values_list("name", "kind"))
+        rules = [resolve(rule, usable) for rule in notifications.rules]
+        if unknown := {rule.target for rule in rules} - usable.keys():
             raise InvalidArgument(
                 f"No event target named {min(unknown)} is registered for this tenant."
             )
         if notifications.rules:
-            owned = replace(notifications, bucket=bucket.name, owner=bucket.canonical_id)
+            owned = Notifications(rules, bucket=bucket.name, owner=bucket.canonical_id)
             bucket_changes.configure(found, owned)
         else:
             bucket_changes.unconfigure(found, Notifications)
 
     return await bucket_changes.change(store, found, apply, precondition)
+
+
+def resolve(rule: NotificationRule, kinds: Mapping[str, str]) -> NotificationRule:
+    """Decide whether MinIO's NAME:KIND means the target NAME.KIND or NAME.
+
+    `kinds` has the usable targets by name. NAME never stands in for another kind of broker.
+    """
+    qualified, kind = rule.qualified(), kinds.get(rule.target)
+    is_fitting = kind is not None and (kind == rule.broker_kind or kind not in BROKER_KINDS)
+    return rule if is_fitting and qualified.target not in kinds else qualified
 
 
 def _senders(name: str) -> Iterator[Bucket]:
@@ -258,8 +292,9 @@ def _senders(name: str) -> Iterator[Bucket]:
 
 def _seal(target: EventTarget, destination: Destination) -> None:
     sealed = asdict(destination)
-    if not destination.token:
-        del sealed["token"]  # workers of the previous release do not know the field
+    for name in ("token", *OPTIONS):
+        if not sealed[name]:
+            del sealed[name]  # workers of the previous release do not know the field
     target.secret = keyring().seal_column(
         sealed_column(EventTarget, "secret"), json.dumps(sealed), target.id
     )
@@ -271,12 +306,19 @@ def _destination(target: EventTarget) -> Destination:
 
 
 def _checked_host(kind: str, destination: Destination) -> str:
+    for name, option in OPTIONS.items():
+        if getattr(destination, name) and kind not in option.kinds:
+            raise InvalidArgument(
+                f"The option {name} does not apply to {kind} targets.", field=name
+            )
+    if kind in BROKER_KINDS:
+        return str(import_module(f"{_BROKERS}.validation").checked_address(kind, destination))
     scheme = destination.url.partition("://")[0]
     if scheme not in _SCHEMES[kind]:
         raise InvalidArgument(f"The URL must start with {'://, '.join(_SCHEMES[kind])}://.")
     token = destination.token
     if token and not (kind == "webhook" and token.isascii() and token.isprintable()):
-        raise InvalidArgument("Only a webhook has a token, which is printable ASCII.")
+        raise InvalidArgument("Only a webhook or NATS has a token, which is printable ASCII.")
     if kind == "celery" and not destination.task:
         raise InvalidArgument("A Celery target needs the name of a task.")
     try:

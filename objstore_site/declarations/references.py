@@ -8,7 +8,11 @@ from objstore_core.base.config import environment
 from objstore_site.declarations.source import InvalidFile, Json, Location, Source, read_text
 
 # Fields of these names take a reference, and are never printed or exported.
-SECRET_FIELDS = frozenset({"secret_key", "secret", "token", "url"})
+SECRET_FIELDS = frozenset(
+    {"secret_key", "secret", "token", "url", "password", "client_key", "credentials"}
+)
+# Certificates take a reference too, but are no secret.
+REFERENCE_FIELDS = SECRET_FIELDS | {"ca_cert", "client_cert"}
 
 
 def load(path: Path) -> Source:
@@ -22,7 +26,7 @@ def _resolve(source: Source, mapping: Json, location: Location) -> None:
     for name, value in mapping.items():
         if not isinstance(value, dict):
             continue
-        if name in SECRET_FIELDS and list(value) in (["file"], ["env"]):
+        if name in REFERENCE_FIELDS and list(value) in (["file"], ["env"]):
             try:
                 mapping[name] = _read(value, source.path.parent)
             except InvalidFile as error:

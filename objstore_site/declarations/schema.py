@@ -9,7 +9,7 @@ from rest_framework import serializers
 
 from objstore_site.declarations.fields import Switch
 from objstore_site.declarations.kinds.catalogue import KINDS, OF_TENANT
-from objstore_site.declarations.references import SECRET_FIELDS
+from objstore_site.declarations.references import REFERENCE_FIELDS
 from objstore_site.declarations.resource import Resource
 from objstore_site.declarations.source import Json
 
@@ -50,7 +50,7 @@ def _sections(kinds: Sequence[type[Resource]]) -> Json:
 def _entry(kind: type[Resource]) -> Json:
     schema = _structure(kind.shape())
     properties = schema["properties"]
-    for name in SECRET_FIELDS & properties.keys():
+    for name in REFERENCE_FIELDS & properties.keys():
         properties[name] = {"$ref": "#/$defs/secret"}
     if "attached_policies" in properties:
         properties["attached_policies"]["description"] = "All managed policies, by name or ARN."

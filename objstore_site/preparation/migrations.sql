@@ -755,6 +755,8 @@ ALTER TABLE "event_target" ADD COLUMN "retries_after" timestamp with time zone N
 -- migration events.0003_target_format
 ALTER TABLE "event_target" ADD COLUMN "format" text DEFAULT 's3' NOT NULL;
 
+-- migration events.0004_broker_kinds
+
 -- migration jobs.0002_partition_of_today
 -- Tables partitioned by day. Each has a DEFAULT partition: a day nobody prepared refuses nothing.
 

@@ -21,6 +21,7 @@ from objstore_site.local.complaint import Complaint
 from objstore_site.local.home import Home
 from objstore_site.local.terminal import Terminal
 from objstore_site.server import (
+    brokers,
     config_file,
     contents,
     directories,
@@ -53,6 +54,8 @@ def main(enter_volume: EnterVolume | None = None) -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
     try:
+        for variable in brokers.path_variables(variables.gather(environment())):
+            make_path_absolute(variable)
         drives = configure(sys.argv[1:], environment(), terminal, enter_volume)
     except Complaint as why:
         terminal.complain(str(why))

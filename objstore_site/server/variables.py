@@ -8,7 +8,7 @@ from pathlib import Path
 
 from objstore_core.base.settings.sources import RawValue, is_service_link
 from objstore_site.local.complaint import Complaint
-from objstore_site.server import webhooks
+from objstore_site.server import brokers, webhooks
 
 _MAX_FILE_BYTES = 1 << 20
 _SETTINGS = {
@@ -77,8 +77,8 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
         for name, ours in _SETTINGS.items()
         if name in variables
     }
-    if webhooks.enabled(variables):
-        found["OBJSTORE_MINIO_WEBHOOKS"] = RawValue("true", "MINIO_NOTIFY_WEBHOOK_ENABLE")
+    if any((webhooks.enabled(variables), brokers.enabled(variables))):
+        found["OBJSTORE_MINIO_WEBHOOKS"] = RawValue("true", "MINIO_NOTIFY_*_ENABLE")
     user, password = _credential(variables, _USER), _credential(variables, _PASSWORD)
     if user and password:
         if len(user.text) < 3 or len(password.text) < 8:
@@ -91,7 +91,8 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
 
 
 def ignored(variables: Mapping[str, str]) -> list[str]:
-    return sorted(one for one in variables.keys() - _READ if not webhooks.is_used(one, variables))
+    unread = variables.keys() - _READ - brokers.used(variables)
+    return sorted(one for one in unread if not webhooks.is_used(one, variables))
 
 
 def _credential(variables: Mapping[str, str], names: tuple[str, str]) -> RawValue | None:

@@ -11,6 +11,7 @@ from tests.manual.examples import HOW_TOS, OWN_TEST, Example, examples
 from tests.manual.terminal import open_terminal
 from tests.support import minio
 from tests.support.accounts import client_for
+from tests.support.event_brokers.running import running_broker
 from tests.support.local_store import free_ports, wait_for
 from tests.support.mc import Mc
 from tests.support.webhook import webhook
@@ -60,6 +61,13 @@ def test_the_events_example_reaches_a_webhook(terminal):
         record = wait_for(lambda: receiver.records, "the event")[0]
 
     assert (record["eventName"], record["s3"]["object"]["key"]) == ("ObjectCreated:Put", "a.txt")
+
+
+def test_the_brokers_example_reaches_kafka(terminal):
+    with running_broker("kafka") as kafka:
+        terminal.replacements["kafka://kafka.example.org:9092"] = kafka.target("uploads")["url"]
+        terminal.run(*examples("brokers.md"))
+        wait_for(lambda: b"scans/a.txt" in [one.key() for one in kafka.records("uploads")], "it")
 
 
 def test_the_import_example_copies_a_bucket_of_minio(terminal):

@@ -31,12 +31,12 @@ def _running(command, environment, log):
 
 
 @contextmanager
-def rabbitmq(home):
-    """Gives the broker's URL."""
-    amqp, distribution, epmd = free_ports(3)
-    (home / "plugins").write_text("[].\n")
+def rabbitmq(home, ports=None, config="", plugins=""):
+    """Gives the broker's URL. With the same three ports, it starts again on its data."""
+    amqp, distribution, epmd = ports or free_ports(3)
+    (home / "plugins").write_text(f"[{plugins}].\n")
     (home / "rabbitmq.conf").write_text(
-        f"listeners.tcp.1 = 127.0.0.1:{amqp}\ndistribution.listener.interface = 127.0.0.1\n"
+        f"listeners.tcp.1 = 127.0.0.1:{amqp}\ndistribution.listener.interface = 127.0.0.1\n{config}"
     )
     environment = {
         "PATH": "/usr/bin:/bin",

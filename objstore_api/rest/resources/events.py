@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from typing import Any
 
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
@@ -29,16 +30,39 @@ from objstore_api.rest.router import route
 from objstore_api.rest.serializers import Shape, Text
 from objstore_api.rest.views import ApiView, DataView, call
 from objstore_features.events import delivery, replay, targets
+from objstore_features.events.brokers.options import OPTIONS, Option
 from objstore_features.events.models import EventTarget
 from objstore_features.events.senders import Destination
 
 
-class DestinationSerializer(Shape):
+def _option_field(option: Option) -> serializers.Field[Any, Any, Any, Any]:
+    help_text = f"{option.help} For {', '.join(option.kinds)}."
+    if option.is_flag:
+        return serializers.BooleanField(required=False, help_text=help_text)
+    if option.choices:
+        help_text += f" One of {', '.join(option.choices)}."
+    return serializers.CharField(
+        required=False,
+        allow_blank=True,
+        max_length=option.max_length,
+        trim_whitespace=option.is_file or not option.is_secret,
+        help_text=help_text,
+    )
+
+
+class BrokerOptionsSerializer(Shape):
+    def get_fields(self) -> dict[str, serializers.Field[Any, Any, Any, Any]]:
+        return super().get_fields() | {name: _option_field(one) for name, one in OPTIONS.items()}
+
+
+class DestinationSerializer(BrokerOptionsSerializer):
     kind = serializers.ChoiceField(EventTarget.Kind.values, default="webhook")
     url = serializers.CharField(max_length=2048)
     tenant = serializers.CharField(default=None, allow_null=True, help_text="Default: all tenants.")
     secret = Text(required=False, max_length=256, help_text="Of a webhook; generated if omitted.")
-    token = serializers.CharField(required=False, max_length=4096, help_text="Of a webhook.")
+    token = serializers.CharField(
+        required=False, max_length=4096, help_text="Of a webhook or NATS."
+    )
     format = serializers.ChoiceField(EventTarget.Format.values, required=False)
     stream = serializers.CharField(required=False, max_length=256)
     task = serializers.CharField(required=False, max_length=256)
@@ -49,7 +73,7 @@ class NewEventTargetSerializer(DestinationSerializer):
     name = serializers.CharField(max_length=64)
 
 
-class DestinationChangeSerializer(Shape):
+class DestinationChangeSerializer(BrokerOptionsSerializer):
     url = serializers.CharField(required=False, max_length=2048)
     secret = Text(required=False, max_length=256, help_text="Signs a webhook's requests.")
     token = serializers.CharField(
@@ -85,7 +109,9 @@ class EventTargetSerializer(Shape):
     last_error = Text(allow_blank=True)
     secret = Text(required=False, allow_null=True, help_text="Only when the target is saved.")
     settings = serializers.DictField(
-        required=False, help_text="When one target is read: stream, task, queue and has_token."
+        required=False,
+        help_text="When one target is read: stream, task, queue, has_token and a broker's options."
+        " A secret option NAME appears as has_NAME.",
     )
     warning = Text(required=False, help_text="When a target for all tenants is saved.")
 
@@ -174,8 +200,8 @@ class EventTargetView(ApiView):
         responses=EventTargetSerializer,
     )
     def put(self, request: Request, name: str) -> Response:
-        """Redefine a target. It keeps its queue, and its tenant, format, secret and token
-        unless they are given."""
+        """Redefine a target. It keeps its queue, and its tenant, its format and a webhook's
+        secret and token unless they are given."""
         return Response(
             _save(name, self.body(DestinationSerializer), self.identity.actor, update=True)
         )

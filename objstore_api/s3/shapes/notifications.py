@@ -42,7 +42,7 @@ def notifications_result(notifications: Notifications | None) -> bytes:
 
 
 def _printed_rule(rule: NotificationRule) -> str:
-    inside = element("Id", rule.id) + element(rule.element, rule.arn)
+    inside = element("Id", rule.id) + element(rule.element, rule.public_arn)
     inside += "".join(element("Event", event) for event in rule.events)
     if filters := "".join(
         f"<FilterRule>{element('Name', name.title())}{element('Value', value)}</FilterRule>"

@@ -27,7 +27,13 @@ from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
-from objstore_site.preparation import disks, first_credentials, minio_webhooks, schema
+from objstore_site.preparation import (
+    disks,
+    first_credentials,
+    minio_brokers,
+    minio_webhooks,
+    schema,
+)
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
 from storage_nodes.cluster import default_policy
 from storage_nodes.policy import policy
@@ -106,6 +112,7 @@ class Command(StoreCommand):
                 return  # only the directory changes identities
         access_key, secret_key = first_credentials.first_key(current, known)
         if current.cluster.minio_webhooks:
+            minio_brokers.register(current.cluster.tenant, ACTOR)
             minio_webhooks.register(current.cluster.tenant, ACTOR)
         first_credentials.complete(current, known, access_key, secret_key)
         self.stdout.write(f"The access key and the admin's password are in {home.credentials}.")
@@ -118,7 +125,7 @@ def _warn_of_unused(current: Config, responsible: str) -> None:
         lines.append(f"The given root key has no effect here; only {responsible} sets it.")
     if current.cluster.minio_webhooks:
         lines.append(
-            "MINIO_NOTIFY_WEBHOOK_* has no effect here. Register the targets with"
+            "MINIO_NOTIFY_* has no effect here. Register the targets with"
             " `objstore events add NAME --format minio`."
         )
     _warn(Home(current.home), lines)

@@ -12,13 +12,17 @@ from buckets.configuration.notifications import Notifications
 from buckets.models import Bucket
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.tenants.models import AccessKey
+from objstore_features.events import targets
 from objstore_features.events.models import EventTarget
+from objstore_features.events.senders import Destination
 from objstore_features.importing import unlisted
 from objstore_features.importing.description import describe
 from objstore_features.namespace import importing
 from objstore_features.replication.models import Import
 from objstore_features.replication.sending.report_text import differs
 from tests.support.accounts import client_for
+from tests.support.event_brokers.base import PASSWORD, USER
+from tests.support.event_brokers.running import running_broker
 from tests.support.in_process.replicating import add_remote
 from tests.support.mc import Mc
 from tests.support.minio import ROOT, Minio
@@ -81,6 +85,35 @@ def test_a_dry_run_finds_what_the_import_then_carries_once(api, source):
     (rule,) = control.get("by-root").configuration.get(Notifications).rules
     assert (rule.target, run()["findings"]) == ("HOOK", [])
     EventTarget.objects.get(name="HOOK", tenant=api.tenant, format="minio").delete()
+
+
+def test_a_brokers_rule_does_not_go_to_the_webhook_of_the_same_name(api):
+    with ExitStack() as cleanup:
+        cleanup.callback(EventTarget.objects.all().delete)
+        nats, hook = cleanup.enter_context(running_broker("nats")), cleanup.enter_context(webhook())
+        given = {"WEBHOOK_ENABLE": "on", "WEBHOOK_ENDPOINT": hook.url, "NATS_ENABLE": "on"}
+        given |= {"NATS_ADDRESS": f"127.0.0.1:{nats.port}", "NATS_SUBJECT": "s"}
+        given |= {"NATS_USERNAME": USER, "NATS_PASSWORD": PASSWORD}
+        minio = Minio(cleanup, {f"MINIO_NOTIFY_{name}_A": value for name, value in given.items()})
+        s3 = client_for(url := minio.start(minio.server.ports[0]), *ROOT)
+        s3.create_bucket(Bucket="two-kinds")
+        rules = [
+            {"QueueArn": f"arn:minio:sqs::A:{kind}", "Events": ["s3:ObjectCreated:*"]}
+            for kind in ("webhook", "nats")
+        ]
+        s3.put_bucket_notification_configuration(
+            Bucket="two-kinds", NotificationConfiguration={"QueueConfigurations": rules}
+        )
+        remote = add_remote(url, *ROOT)
+
+        def imported():
+            completed(importing.start(remote, ["two-kinds"], api.tenant.name, "test")[0])
+            kept = control.get("two-kinds").configuration.get(Notifications)
+            return [rule.target for rule in kept.rules]
+
+        assert imported() == imported() == ["A"]
+        targets.add("A.nats", "nats", Destination(url=nats.url, subject="s"), actor="test")
+        assert imported() == ["A", "A.nats"]
 
 
 def test_a_key_without_admin_rights_is_told_what_it_cannot_read(api, source):

@@ -202,7 +202,7 @@ def test_a_joined_host_warns_of_what_it_does_not_apply(home, monkeypatch):
     prepared(home, access_key="minio-root", minio_webhooks=True)
     root_key, webhooks = Home(home).warnings.read_text().splitlines()
     assert "root key has no effect" in root_key
-    assert "MINIO_NOTIFY_WEBHOOK_* has no effect" in webhooks
+    assert "MINIO_NOTIFY_* has no effect" in webhooks
 
     prepared(home)
     assert not Home(home).warnings.exists()

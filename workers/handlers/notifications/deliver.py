@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import closing
+from importlib import import_module
 from typing import Any
 
+from buckets.configuration.notifications import BROKER_KINDS
 from objstore_core.jobs.catalogue import DELIVER
 from objstore_core.jobs.step import NotYet, Step
 from objstore_features.events import dispatch, targets
@@ -22,7 +24,7 @@ def deliver(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     done = cursor or 0
     try:
-        with targets.connect(target) as send, closing(dispatch.send_due(target, send)) as batches:
+        with closing(_send_due(target)) as batches:
             for sent in batches:
                 done += sent
                 yield Step(done=done, cursor=done)
@@ -30,3 +32,11 @@ def deliver(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         raise NotYet(
             f"the target is unavailable: {error}", after_s=dispatch.OUTAGE_WAIT_S
         ) from error
+
+
+def _send_due(target: EventTarget) -> Generator[int, None, None]:
+    if target.kind in BROKER_KINDS:
+        yield from import_module("objstore_features.events.brokers.batches").send_due(target)
+    else:
+        with targets.connect(target) as send:
+            yield from dispatch.send_due(target, send)

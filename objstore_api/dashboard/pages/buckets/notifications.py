@@ -48,7 +48,7 @@ class NotificationsView(RulesPage):
     tab = "notifications"
     rule_form = NotificationForm
     columns = ("Name", "Applies to", "Events", "Target")
-    advice = "Send an event to a webhook, a Redis stream or a Celery task when objects change."
+    advice = "Send an event to a webhook or a message broker when objects change."
 
     def cells(self, rule: Json) -> Sequence[str]:
         return rule["id"], scope_of(rule), ", ".join(rule["events"]), rule["target"]

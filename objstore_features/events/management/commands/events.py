@@ -1,11 +1,26 @@
 """`manage.py events add|list|test|remove|failing|dead-letters|retry|discard`."""
 
+from argparse import ArgumentParser
 from dataclasses import fields
+from typing import Any
 
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number
 from objstore_features.events import delivery, targets
+from objstore_features.events.brokers.files import read_option
+from objstore_features.events.brokers.options import OPTIONS
 from objstore_features.events.models import EventTarget
 from objstore_features.events.senders import Destination
+
+
+def _add_broker_options(parser: ArgumentParser) -> None:
+    for name, option in OPTIONS.items():
+        traits: dict[str, Any] = {"choices": option.choices or None}
+        if option.is_flag:
+            traits = {"action": "store_true"}
+        elif option.is_file:
+            traits = {"metavar": "FILE"}
+        help_text = f"{option.help} For {', '.join(option.kinds)}."
+        parser.add_argument(f"--{name.replace('_', '-')}", help=help_text, **traits)
 
 
 class Command(NounCommand):
@@ -35,7 +50,9 @@ class Command(NounCommand):
             help="The URL of the webhook, Redis server or broker.",
         )
         add.add_argument("--secret", help="Signs webhook requests; generated if omitted.")
-        add.add_argument("--token", type=str.strip, help="A webhook's bearer token.")
+        add.add_argument(
+            "--token", type=str.strip, help="A webhook's bearer token, or a NATS token."
+        )
         add.add_argument(
             "--format",
             choices=EventTarget.Format.values,
@@ -48,6 +65,7 @@ class Command(NounCommand):
         add.add_argument(
             "--update", action="store_true", help="Redefine a target, keeping its queue."
         )
+        _add_broker_options(add)
         remove.add_argument(
             "--force",
             action="store_true",
@@ -66,6 +84,9 @@ class Command(NounCommand):
 
     def add(self, options: Options) -> Answer:
         given = {one.name: options[one.name] for one in fields(Destination) if options[one.name]}
+        for name, option in OPTIONS.items():
+            if option.is_file and name in given:
+                given[name] = read_option(name, given[name])
         target, secret = targets.add(
             options["name"],
             options["kind"],
