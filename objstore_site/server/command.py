@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import glob
 import os
 import re
 import shlex
@@ -130,6 +131,7 @@ def _parse(
 def _translate(arguments: argparse.Namespace, minio: Mapping[str, str]) -> dict[str, RawValue]:
     """The settings for MinIO's arguments, variables and defaults."""
     given = variables.settings(minio) | _certificate(arguments.certs_dir)
+    given |= _authorities(arguments.certs_dir)
     given |= _address("S3", arguments.address or minio.get("MINIO_ADDRESS"))
     given |= _address("CONSOLE", arguments.console_address or minio.get("MINIO_CONSOLE_ADDRESS"))
     if variables.is_off(minio.get("MINIO_BROWSER")):
@@ -219,6 +221,16 @@ def _certificate(named: Path | None) -> dict[str, RawValue]:
         if not os.access(file, os.R_OK):
             raise Complaint(f"TLS needs {file}, which is missing or cannot be read.")
     return {f"OBJSTORE_TLS_{kind}_FILE": RawValue(str(f), str(f)) for kind, f in files.items()}
+
+
+def _authorities(named: Path | None) -> dict[str, RawValue]:
+    """MinIO verifies brokers, directories and other services with the files in CAs."""
+    homes = (Path(os.path.expanduser("~")), _MINIO_IMAGE_HOME)
+    for certs in [named] if named else [home / ".minio" / "certs" for home in homes]:
+        directory = certs.absolute() / "CAs"
+        if not config().outbound.ca_file and glob.glob("*", root_dir=directory):
+            return {"OBJSTORE_OUTBOUND_CA_FILE": RawValue(path_text(directory), str(directory))}
+    return {}
 
 
 def _has_no_files(directory: Path) -> bool:

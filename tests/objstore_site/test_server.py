@@ -4,9 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from objstore_core.base.config import environment
+from objstore_core.base.config import environment, override
+from objstore_core.base.outbound import policy
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import command, directories, variables, webhooks
+from tests.support.certificates import write_certificate
 
 
 def test_ranges_expand_with_their_padding():
@@ -82,6 +84,17 @@ def test_certificates_are_found_where_minios_image_has_them(tmp_path, monkeypatc
     for name in ("public.crt", "private.key"):
         (certs / name).touch()
     assert command._certificate(None)["OBJSTORE_TLS_KEY_FILE"].text == str(certs / "private.key")
+
+
+def test_minios_directory_of_authorities_is_trusted(tmp_path):
+    assert command._authorities(tmp_path) == {}
+    (tmp_path / "CAs" / "..data").mkdir(parents=True)
+    (tmp_path / "CAs" / "README").write_text("Not a certificate")
+    write_certificate(tmp_path / "CAs" / "company.crt")
+    found = command._authorities(tmp_path)["OBJSTORE_OUTBOUND_CA_FILE"]
+    with override(outbound={"ca_file": Path(found.text)}):
+        assert policy.tls_context(trusts_system=False).cert_store_stats()["x509"] == 1
+        assert command._authorities(tmp_path) == {}
 
 
 def test_children_in_another_directory_find_a_relative_file_of_variables(tmp_path, monkeypatch):

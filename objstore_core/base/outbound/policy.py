@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import ipaddress
+import os
 import re
 import socket
 import ssl
@@ -16,6 +17,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
+from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit
 
 from urllib3.util import create_urllib3_context
@@ -78,11 +80,24 @@ def add_authorities(context: ssl.SSLContext, *, trusts_system: bool = True) -> N
     """
     if trusts_system:
         context.load_default_certs()
-    if ca_file := config().outbound.ca_file:
+    for ca_file in authority_files():
         try:
             context.load_verify_locations(ca_file)
         except OSError as error:
             raise BadSetting(f"OBJSTORE_OUTBOUND_CA_FILE={ca_file} is unusable: {error}") from None
+
+
+def authority_files() -> list[Path]:
+    """`outbound.ca_file`, or if that is a directory, its readable files that hold certificates."""
+    path = config().outbound.ca_file
+    if path is None or not os.path.isdir(path):
+        return [path] if path else []
+    found = []
+    for file in sorted(filter(os.path.isfile, path.glob("*"))):
+        with suppress(OSError):
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(file)
+            found.append(file)
+    return found
 
 
 def proxy_for(url: str) -> Proxy | None:

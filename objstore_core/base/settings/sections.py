@@ -163,7 +163,7 @@ class Tls:
 @dataclass(frozen=True, kw_only=True)
 class Outbound:
     """[Requests to outside services](outbound.md), such as webhooks, remotes, tiers and Vault."""
-    ca_file: Path | None = setting("", "PEM certificates of private authorities, which are trusted in addition to the system's.", kind=text.optional_path)
+    ca_file: Path | None = setting("", "PEM certificates of private authorities, which are trusted in addition to the system's. It may be a directory of such files.", kind=text.optional_path)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,7 +9,7 @@ from typing import Any
 
 from confluent_kafka import KafkaError, Producer
 
-from objstore_core.base.config import config
+from objstore_core.base.outbound import policy
 from objstore_features.events.brokers.address import Address
 from objstore_features.events.brokers.publisher import Batch, Message
 from objstore_features.events.senders import Destination, SendFailed
@@ -112,5 +112,5 @@ def _security(address: Address, destination: Destination) -> dict[str, str]:
 
 def _default_authorities() -> str:
     """librdkafka brings its own OpenSSL, which does not know where Python's finds them."""
-    files = (ssl.get_default_verify_paths().cafile, config().outbound.ca_file)
+    files = (ssl.get_default_verify_paths().cafile, *policy.authority_files())
     return "\n".join(Path(file).read_text(errors="replace") for file in files if file)
