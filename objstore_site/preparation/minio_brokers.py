@@ -21,11 +21,12 @@ def register(tenant: str, actor: str) -> None:
         name = f"{broker.name}.{broker.kind}"
         exists = EventTarget.objects.filter(name=name).exists()
         try:
-            files = {one: read_option(one, path) for one, (_, path) in broker.files.items()}
+            for option, (_, path) in broker.files.items():
+                broker.options[option] = read_option(option, path)
             targets.add(
                 name,
                 broker.kind,
-                Destination(**(broker.options | files)),
+                Destination(**broker.options),
                 tenant=None if exists else tenant,
                 format="minio",
                 update=exists,

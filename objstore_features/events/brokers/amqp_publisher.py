@@ -25,7 +25,7 @@ _UNROUTABLE = "The broker has no queue for this exchange and routing key. Create
 _NACKED = "The broker refused the event. Its queue may be full."
 
 
-class _TlsTransport(SSLTransport):  # type: ignore[misc]
+class _TlsTransport(SSLTransport):
     """The library takes no `SSLContext`, and reads certificates only from files."""
 
     def _wrap_socket(self, sock: socket.socket, context: ssl.SSLContext) -> ssl.SSLSocket:
@@ -35,9 +35,10 @@ class _TlsTransport(SSLTransport):  # type: ignore[misc]
         """Do not wait for the closing alert of a broker that may be silent."""
 
 
-class _TlsConnection(amqp.Connection):  # type: ignore[misc]
-    def Transport(self, host: str, connect_timeout: float, ssl: Any, *_: Any, **__: Any) -> Any:
-        return _TlsTransport(host, connect_timeout, ssl)
+class _TlsConnection(amqp.Connection):
+    def Transport(self, *arguments: Any, **options: Any) -> Any:
+        host, connect_timeout, ssl_options, *_ = arguments
+        return _TlsTransport(host, connect_timeout, ssl_options)
 
 
 class AmqpPublisher:

@@ -112,5 +112,5 @@ def _security(address: Address, destination: Destination) -> dict[str, str]:
 
 def _default_authorities() -> str:
     """librdkafka brings its own OpenSSL, which does not know where Python's finds them."""
-    files = (ssl.get_default_verify_paths().cafile, *policy.authority_files())
+    files = [ssl.get_default_verify_paths().cafile, *map(str, policy.authority_files())]
     return "\n".join(Path(file).read_text(errors="replace") for file in files if file)
