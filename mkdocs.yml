@@ -86,6 +86,7 @@ nav:
       - security.md
       - access-control.md
       - iam.md
+      - company-logins.md
       - encryption.md
       - object-lock.md
       - access-logs.md

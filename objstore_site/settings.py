@@ -118,6 +118,7 @@ AUTH_PASSWORD_VALIDATORS = [
 AUTHENTICATION_BACKENDS = [
     "axes.backends.AxesStandaloneBackend",
     "django.contrib.auth.backends.ModelBackend",
+    "objstore_site.console.directory_backend.DirectoryBackend",
 ]
 
 # Failed log-ins are counted in the database, for all consoles: by user name, and by address.

@@ -6,8 +6,9 @@ from django.contrib.staticfiles.views import serve as serve_static
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from objstore_api.dashboard.admin_site import iam, tiers  # noqa: F401  they register their pages
+from objstore_api.dashboard.admin_site import iam, identity, tiers  # noqa: F401  they add pages
 from objstore_api.dashboard.admin_site.site import site
+from objstore_api.dashboard.pages.source_login import CallbackView
 from objstore_api.graphql.view import GraphqlView
 
 site.site_header = "objstore"
@@ -17,6 +18,7 @@ site.index_title = "Administration"
 urlpatterns = [
     path("", RedirectView.as_view(url="/ui/")),
     path("ui/", include("objstore_api.dashboard.urls")),
+    path("oauth_callback", CallbackView.as_view(), name="oauth_callback"),
     path("admin/", site.urls),
     re_path(r"^graphql/?$", GraphqlView.as_view(), name="graphql"),
     path("", include("objstore_api.rest.urls")),

@@ -305,6 +305,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Writes are refused because the database's disk is nearly full."}
 
+      - alert: ObjstoreIdentitySyncOverdue
+        expr: max(objstore_identity_sync_age_seconds) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "An identity source has not been synchronized for an hour."}
+
       - alert: ObjstoreBackupOverdue
         expr: max(objstore_backup_overdue) > 0
         for: 15m

@@ -22,6 +22,7 @@ from objstore_features.activity.recorder import WHOLE_STORE
 from objstore_features.backup import status as backup_status
 from objstore_features.cdn import purges as cdn_purges
 from objstore_features.events.models import Delivery
+from objstore_features.identity import status as identity_status
 from objstore_features.namespace import membership
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.models import Link
@@ -67,6 +68,7 @@ def health(forecast: capacity.Forecast | None) -> Health:
         *_journal(),
         *_cells(),
         *_tiers(),
+        *_identity_sources(),
     ]
     findings.sort(key=lambda finding: not finding.critical)
     if findings and findings[0].critical:
@@ -84,6 +86,12 @@ def health(forecast: capacity.Forecast | None) -> Health:
     if len(service.members.hosts) > 1:
         sentence += f" {service.summary}"
     return Health("success", sentence, [])
+
+
+def _identity_sources() -> Iterator[Finding]:
+    for name, problem in identity_status.problems():
+        text = f"The people of {name} cannot all be checked, and keep their access. {problem}"
+        yield Finding(text, "See the sources", "/ui/access/sources/")
 
 
 def _hardware() -> Iterator[Finding]:

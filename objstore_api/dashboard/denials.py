@@ -15,6 +15,7 @@ from objstore_core.base.errors import AccessDenied
 from objstore_core.tenants.iam.built_in import BUILT_IN
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy
 from objstore_core.tenants.models import AccountUser
+from objstore_features.identity import grants
 
 # The model, REST collection and edit page of each kind of entity.
 _ENTITIES: dict[str, tuple[Any, str, str]] = {
@@ -41,7 +42,9 @@ def present(api: Api, denial: Json) -> Json:
         return _with_statement(replace(api, tenant=owner.name) if owner else api, denial)
     if bucket and denial["source"] == "default":
         links["Edit the bucket's policy"] = reverse("ui:bucket_policy", args=[bucket["name"]])
-    return {"reason": denial["reason"] + _listed_part(denial), "links": links}
+    is_visible = caller and api.identity.users().filter(pk=caller["id"]).exists()
+    groups = grants.explain(caller["id"]) if caller and is_visible else ""
+    return {"reason": denial["reason"] + _listed_part(denial) + groups, "links": links}
 
 
 def _listed_part(denial: Json) -> str:

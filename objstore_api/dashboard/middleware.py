@@ -19,7 +19,7 @@ _REFERENCE_POLICY = POLICY.replace("data:", "data: blob:")
 
 class SecurityHeaders(MiddlewareMixin):
     def process_response(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
-        if request.path.startswith("/ui/"):
+        if request.path.startswith(("/ui/", "/oauth_callback")):
             response.setdefault("Content-Security-Policy", POLICY)
             # A download brings the object's own Cache-Control, which must not apply here.
             cache_s = getattr(response, "private_cache_s", 0)

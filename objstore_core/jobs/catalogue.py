@@ -326,6 +326,12 @@ INVENTORY = Family(
     slice_s=10.0,
     external=True,
 )
+IDENTITY_SYNC = Family(
+    name="identity_sync",
+    does="Applies changed directory groups, and revokes the credentials of people who have left.",
+    every_s=300,
+    external=True,
+)
 BACKUP = Family(
     name="backup",
     does="Backs up the database when due, expires old backups and replaces lost copies.",

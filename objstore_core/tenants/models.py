@@ -15,6 +15,7 @@ from django_otp.models import Device
 
 from objstore_core.base.names import new_id
 from objstore_core.django_helpers.sealed_columns import sealed
+from objstore_core.tenants.iam import external  # noqa: F401  registers its models
 from objstore_core.tenants.iam.models import PolicyHolder, iam_arn
 
 

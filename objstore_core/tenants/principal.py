@@ -34,6 +34,8 @@ class Session:
     # The session can do only what both this and its role allow.
     policy: Policy | None
     claims: Mapping[str, Sequence[str]]
+    # It came from a log-in at an identity source, without a policy that narrows it.
+    is_full_login: bool = False
 
 
 class RateLimit(NamedTuple):

@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument, ValidationError
+from objstore_features.identity import dn
 
 MAX_ARCHIVE_BYTES = 16 << 20
 MAX_UNPACKED_BYTES = 64 << 20
@@ -55,13 +56,17 @@ class ServiceAccount:
 
 @dataclass(frozen=True, kw_only=True)
 class Export:
-    """Each is by name or access key. `external` are LDAP or OpenID names that have policies."""
+    """Each is by name or access key. `external` are OpenID names that have policies."""
 
     policies: dict[str, str]
     users: dict[str, User]
     groups: dict[str, Group]
     service_accounts: dict[str, ServiceAccount]
     external: list[str]
+    # Policy names, by `group DN` or `user DN`.
+    ldap_mappings: dict[str, set[str]] = field(default_factory=dict)
+    # The service accounts whose parent is a DN.
+    ldap_keys: frozenset[str] = frozenset()
 
 
 def parse(archive: bytes) -> Export:
@@ -124,17 +129,29 @@ def _export(files: dict[str, dict[str, Any]]) -> Export:
         )
         for name, group in files["groups"].items()
     }
-    external = {
-        *(files["user_mappings"].keys() - users.keys()),
-        *(files["group_mappings"].keys() - groups.keys()),
-        *files.get("stsuser_mappings", ()),
-    }
+    external = set()
+    ldap_mappings: dict[str, set[str]] = {}
+    for file, kind, local in (
+        ("user_mappings", "user", set(users)),
+        ("stsuser_mappings", "user", set[str]()),
+        ("group_mappings", "group", set(groups)),
+    ):
+        for name in sorted(files.get(file, {}).keys() - local):
+            try:
+                held = ldap_mappings.setdefault(f"{kind} {dn.normalize(name)}", set())
+                held.update(attached(file, name))
+            except ValidationError:
+                external.add(name)
     return Export(
         policies={name: _policy_text(policy) for name, policy in files["policies"].items()},
         users=users,
         groups=groups,
         service_accounts={name: _account(one) for name, one in files["svcaccts"].items()},
         external=sorted(external),
+        ldap_mappings={name: held for name, held in ldap_mappings.items() if held},
+        ldap_keys=frozenset(
+            key for key, one in files["svcaccts"].items() if "ldapUser" in (one.get("claims") or {})
+        ),
     )
 
 

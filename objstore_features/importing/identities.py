@@ -24,9 +24,20 @@ from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
 from objstore_core.tenants.minio import groups, names, policies, service_accounts, users
 from objstore_core.tenants.minio.translation import translate
 from objstore_core.tenants.models import AccessKey, AccountUser
+from objstore_features.identity import accounts as external_accounts
+from objstore_features.identity import minio as ldap
+from objstore_features.identity.people import Person
+from objstore_features.importing import ldap_identities
 from objstore_features.importing.findings import IDENTITY, NOTE
 from objstore_features.importing.iam_export import Export, Group, ServiceAccount, User
-from objstore_features.importing.identity_records import ACCOUNT, GROUP, POLICY, USER, Records
+from objstore_features.importing.identity_records import (
+    ACCOUNT,
+    GROUP,
+    MAPPING,
+    POLICY,
+    USER,
+    Records,
+)
 from objstore_features.importing.settings import in_order
 from objstore_features.replication.errors import reason_of
 from objstore_features.replication.formats.inventory import Report
@@ -43,15 +54,22 @@ class IdentityImporter:
         self._is_dry = run.mode == Import.Mode.DRY_RUN
         self._actor, self._remote = Actor(run.tenant, "import"), run.remote
         self._records = Records(run.remote, run.tenant)
-        self._carried: dict[str, set[str]] = {one: set() for one in (POLICY, GROUP, USER, ACCOUNT)}
+        self._carried: dict[str, set[str]] = {
+            one: set() for one in (POLICY, GROUP, USER, ACCOUNT, MAPPING)
+        }
         # For each group, the restriction that its members would lack here.
         self._unsafe_groups: dict[str, str] = {}
+        # A restriction that people from the directory would lack here.
+        self._lost_for_ldap: str | None = None
 
     @property
     def counts(self) -> dict[str, int]:
         """How many of each kind are here, or would be."""
         shown = ("policies", "groups", "users", "service_accounts")
-        return dict(zip(shown, map(len, self._carried.values()), strict=True))
+        counts = dict(zip(shown, map(len, self._carried.values()), strict=False))
+        if self._export.ldap_mappings:
+            counts["ldap_mappings"] = len(self._carried[MAPPING])
+        return counts
 
     def steps(self) -> Iterator[None]:
         """Yields after each identity."""
@@ -76,13 +94,19 @@ class IdentityImporter:
         for name, user in export.users.items():
             self._user(name, user, memberships.get(name, []))
             yield
+        yield from self._mappings()
         for name, account in accounts.items():
             self._account(name, account)
             yield
         yield from self._remove_all(GROUP, export.groups, groups.remove)
         yield from self._remove_all(POLICY, export.policies, policies.remove)
         for name in export.external:
-            self._add(IDENTITY, "identity", name, "LDAP and OpenID identities are not imported.")
+            self._add(
+                IDENTITY,
+                "identity",
+                name,
+                "An OpenID identity gets its account at its first log-in.",
+            )
 
     def _policy(self, name: str, text: str) -> None:
         try:
@@ -147,8 +171,69 @@ class IdentityImporter:
                 IDENTITY, USER, name, f"It is disabled and has no rights, for lack of {lost}."
             )
 
+    def _mappings(self) -> Iterator[None]:
+        """Those with a Deny come first. Anybody may be in such a group, so all depend on them."""
+        wanted = self._export.ldap_mappings
+        lacking = {one for held in wanted.values() for one in held} - self._carried[POLICY]
+        self._lost_for_ldap = self._lost_deny(sorted(lacking))
+        for name in sorted(wanted, key=lambda one: not self._lost_deny(wanted[one])):
+            if not (self._lost_for_ldap or self._mapping(name)):
+                self._lost_for_ldap = self._lost_deny(wanted[name])
+            yield
+        for name in wanted if self._lost_for_ldap else ():
+            self._carried[MAPPING].discard(name)
+            self._add(
+                IDENTITY, MAPPING, name, f"It is withheld, for lack of {self._lost_for_ldap}."
+            )
+            if not self._is_dry and self._records.is_owned(MAPPING, name):
+                self._disable(MAPPING, name, partial(ldap_identities.close, self._actor, name))
+            yield
+        yield from self._remove_all(MAPPING, wanted, ldap_identities.remove)
+
+    def _mapping(self, name: str) -> bool:
+        actor = self._actor
+        attached = self._available(POLICY, sorted(self._export.ldap_mappings[name]))
+        is_own = self._records.is_owned(MAPPING, name)
+        if not is_own and ldap_identities.has_exactly(actor, name, attached):
+            self._carried[MAPPING].add(name)
+            return True
+
+        def put() -> None:
+            self._attach(IamGroup, ldap_identities.ensure(actor, name), attached)
+
+        return self._apply(
+            MAPPING, name, attached, put, partial(ldap_identities.close, actor, name)
+        )
+
+    def _parent_of(self, key: str, account: ServiceAccount) -> Callable[[], str | None]:
+        """Asks the directory now. The result names the parent, or raises, in the transaction."""
+        owner: Person | StoreError | None = None
+        is_due = not self._records.is_unchanged(ACCOUNT, key, astuple(account))
+        if is_due and key in self._export.ldap_keys:
+            try:
+                owner = ldap_identities.look_up(self._actor, account.parent)
+            except StoreError as error:
+                owner = error
+
+        def name() -> str | None:
+            if isinstance(owner, StoreError):
+                raise owner
+            if owner is not None:
+                if self._lost_for_ldap:
+                    raise NoSuchEntity(f"Its user may lack {self._lost_for_ldap}.")
+                return None if self._is_dry else ldap.user_for_key(self._actor, owner)
+            if account.is_external:
+                raise NoSuchEntity("Those of OpenID identities are not imported.")
+            if self._is_root(account.parent):
+                return None
+            if account.parent not in self._carried[USER]:
+                raise NoSuchEntity(f"Its user {account.parent!r:.140} was not imported.")
+            return None if self._is_dry else account.parent
+
+        return name
+
     def _account(self, key: str, account: ServiceAccount) -> None:
-        is_of_root = self._is_root(account.parent)
+        find_parent = self._parent_of(key, account)
         settings = service_accounts.Settings(
             secret=account.secret,
             policy=account.policy,
@@ -160,13 +245,9 @@ class IdentityImporter:
         )
 
         def put() -> None:
-            if account.is_external:
-                raise NoSuchEntity("Those of LDAP and OpenID identities are not imported.")
-            if not (is_of_root or account.parent in self._carried[USER]):
-                raise NoSuchEntity(f"Its user {account.parent!r:.140} was not imported.")
+            parent = find_parent()
             if not account.secret:
                 raise NoSuchEntity("The export does not have its secret.")
-            parent = None if is_of_root or self._is_dry else account.parent
             if found := AccessKey.objects.filter(pk=key).select_related("user").first():
                 if found.user.is_root if parent is None else found.user.name == parent:
                     service_accounts.update(self._actor, key, settings)
@@ -208,7 +289,7 @@ class IdentityImporter:
                 return False
         try:
             with transaction.atomic():
-                lock_tenant(self._actor.tenant.id)
+                self._lock()
                 if not name or not limits.is_storable(name):
                     raise NoSuchEntity("The name is not valid.")
                 if records.exists_here(kind, name) and not records.is_owned(kind, name):
@@ -275,7 +356,7 @@ class IdentityImporter:
                 continue
             try:
                 with transaction.atomic():
-                    lock_tenant(self._actor.tenant.id)
+                    self._lock()
                     if self._records.is_owned(kind, name):
                         remove(self._actor, name)
                     self._records.forget(kind, name)
@@ -287,6 +368,10 @@ class IdentityImporter:
                         kind, name, partial(users.set_status, self._actor, name, enabled=False)
                     )
             yield
+
+    def _lock(self) -> None:
+        external_accounts.lock()
+        lock_tenant(self._actor.tenant.id)
 
     def _available(self, kind: str, wanted: Sequence[str]) -> list[str]:
         return [name for name in wanted if name in self._carried[kind]]

@@ -11,9 +11,11 @@ from objstore_core.base import crypto
 from objstore_core.tenants.iam import entities, limits
 from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
+from objstore_features.importing import ldap_identities
 from objstore_features.replication.models import ImportedIdentity, Remote
 
 POLICY, GROUP, USER, ACCOUNT = "policy", "group", "user", "service account"
+MAPPING = "LDAP mapping"
 _MODELS: dict[str, Any] = {POLICY: ManagedPolicy, GROUP: IamGroup, USER: AccountUser}
 
 
@@ -55,6 +57,9 @@ class Records:
         self._rows.pop((kind, name)).delete()
 
     def _local_id(self, kind: str, name: str) -> str | None:
+        if kind == MAPPING:
+            mapping = ldap_identities.find(name)
+            return str(mapping.pk) if mapping else None
         if kind != ACCOUNT:
             entity = entities.lookup(self._tenant, _MODELS[kind], name)
             return entity and str(entity.pk)

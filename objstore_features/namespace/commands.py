@@ -20,8 +20,9 @@ from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
 _IDENTITY_NOUNS = frozenset(
-    {"tenant", "user", "key", "token", "group", "role", "policy", "oidc", "session", "totp"}
-)
+    {"tenant", "user", "key", "token", "group", "role", "policy", "oidc", "session", "totp",
+     "identity"}
+)  # fmt: skip
 _READING_VERBS = frozenset({"list", "show"})
 # These name a bucket with the option `bucket`; `bucket` itself with `name`.
 _BUCKET_NOUNS = frozenset(

@@ -58,6 +58,7 @@ def own_report() -> dict[str, Any]:
         "has_notices": Notice.objects.exists() or resolving.closed_copies().exists(),
         "is_rejoining": state.is_rejoining,
         "incarnation": incarnation,
+        "has_identity_sources": True,  # an earlier release could not copy them
         "copy": {"origin": state.origin, "position": state.position},
         "mark": marks.own(),
     }

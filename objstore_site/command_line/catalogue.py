@@ -31,6 +31,7 @@ GROUPS = {
         "group": "Manage IAM groups",
         "role": "Manage IAM roles",
         "policy": "Manage IAM policies",
+        "identity": "Manage log-ins through LDAP and OpenID Connect",
         "oidc": "Manage OpenID Connect providers and log-ins",
         "session": "List and revoke temporary credentials",
         "totp": "List and reset console users' second factors",

@@ -53,6 +53,8 @@ _IDENTITY_PAGES = (
 )
 # The directory checks log-ins while it answers, so that lock-outs and used codes count everywhere.
 _LOGINS = frozenset({"ui:login", "ui:oidc_code", "admin:login"})
+# The second may create an account, and reads a cookie that the first has signed.
+_SOURCE_LOGINS = frozenset({"ui:source_start", "oauth_callback"})
 _REST_LOGIN = "session"
 _CHANGES_IDENTITIES = "objstore.changes_identities"
 _PROXY_HEADERS = (b"x-forwarded-for", b"x-forwarded-proto")
@@ -185,7 +187,7 @@ class Propagation:
                 behind
                 and is_page
                 and request.resolver_match
-                and request.resolver_match.view_name not in _LOGINS
+                and request.resolver_match.view_name not in _LOGINS | _SOURCE_LOGINS
             ):
                 messages.warning(request, propagation.warning(behind))
         return response
@@ -225,7 +227,8 @@ def _destination(here: Membership, request: HttpRequest) -> Destination:
     view = getattr(match.func, "cls", None)
     is_resource = isinstance(view, type) and issubclass(view, ApiView)
     is_rest_login = is_resource and view is not None and view.resource_name() == _REST_LOGIN
-    if request.method == "POST" and (is_rest_login or match.view_name in _LOGINS):
+    is_login = request.method == "POST" and (is_rest_login or match.view_name in _LOGINS)
+    if is_login or match.view_name in _SOURCE_LOGINS:
         is_up = here.is_directory or bridge.run(_is_alive(here, here.directory))
         return Destination(here.directory, changes_identities=True) if is_up else own
     if is_resource and view is not None:

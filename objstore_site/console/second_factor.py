@@ -20,7 +20,7 @@ from objstore_core.tenants.models import SecondFactor
 _ENROLMENT_PATHS = (
     "/ui/account/two-factor/", "/ui/login/", "/ui/logout/", "/api/v1/session", "/api/v1/session/",
 )  # fmt: skip
-_ENROLMENT_PREFIXES = ("/static/", "/ui/login/oidc/")
+_ENROLMENT_PREFIXES = ("/static/", "/ui/login/oidc/", "/oauth_callback")
 _PAGE_PREFIXES = ("/ui/", "/admin/", "/api/v1/docs")
 
 

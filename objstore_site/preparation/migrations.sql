@@ -5157,3 +5157,24 @@ CREATE INDEX "access_key_use_key_id_46f073b0_like" ON "access_key_use" ("key_id"
 -- migration tenants.0010_root_key_ids
 ALTER TABLE "access_key" DROP CONSTRAINT "access_key_id";
 ALTER TABLE "access_key" ADD CONSTRAINT "access_key_id" CHECK ("id"::text ~  E'^(?!(console|role|session|system|token|user):)[^,\\x01-\\x1f]{3,128}$');
+
+-- migration tenants.0011_identity_sources
+CREATE TABLE "identity_account" ("id" uuid NOT NULL PRIMARY KEY, "external_id" text NOT NULL, "subject" text NOT NULL, "name" text NOT NULL, "groups" jsonb NOT NULL, "claimed_policies" jsonb NOT NULL, "as_of" timestamp with time zone NOT NULL, "state" text NOT NULL, "owns_suspension" boolean NOT NULL);
+CREATE TABLE "identity_mapping" ("id" uuid NOT NULL PRIMARY KEY, "kind" text NOT NULL, "subject" text NOT NULL, "role" text NOT NULL);
+CREATE TABLE "identity_source" ("id" uuid NOT NULL PRIMARY KEY, "name" text NOT NULL UNIQUE, "kind" text NOT NULL, "enabled" boolean NOT NULL, "options" jsonb NOT NULL, "secret" bytea NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
+ALTER TABLE "iam_session" DROP CONSTRAINT "iam_session_source";
+ALTER TABLE "iam_session" ADD CONSTRAINT "iam_session_source" CHECK (("source_key_id" IS NULL OR "provider_id" IS NULL));
+ALTER TABLE "identity_account" ADD COLUMN "user_id" uuid NOT NULL UNIQUE CONSTRAINT "identity_account_user_id_5709dc70_fk_account_user_id" REFERENCES "account_user"("id") DEFERRABLE INITIALLY DEFERRED; SET CONSTRAINTS "identity_account_user_id_5709dc70_fk_account_user_id" IMMEDIATE;
+ALTER TABLE "identity_mapping" ADD COLUMN "group_id" uuid NOT NULL UNIQUE CONSTRAINT "identity_mapping_group_id_4d593089_fk_iam_group_id" REFERENCES "iam_group"("id") DEFERRABLE INITIALLY DEFERRED; SET CONSTRAINTS "identity_mapping_group_id_4d593089_fk_iam_group_id" IMMEDIATE;
+CREATE TABLE "identity_sync" ("source_id" uuid NOT NULL PRIMARY KEY, "succeeded" timestamp with time zone NULL, "error" text NOT NULL);
+ALTER TABLE "identity_source" ADD COLUMN "tenant_id" uuid NULL CONSTRAINT "identity_source_tenant_id_7f696425_fk_tenant_id" REFERENCES "tenant"("id") DEFERRABLE INITIALLY DEFERRED; SET CONSTRAINTS "identity_source_tenant_id_7f696425_fk_tenant_id" IMMEDIATE;
+ALTER TABLE "identity_mapping" ADD COLUMN "source_id" uuid NOT NULL CONSTRAINT "identity_mapping_source_id_a04c61b1_fk_identity_source_id" REFERENCES "identity_source"("id") DEFERRABLE INITIALLY DEFERRED; SET CONSTRAINTS "identity_mapping_source_id_a04c61b1_fk_identity_source_id" IMMEDIATE;
+ALTER TABLE "identity_account" ADD COLUMN "source_id" uuid NOT NULL CONSTRAINT "identity_account_source_id_f22b5e05_fk_identity_source_id" REFERENCES "identity_source"("id") DEFERRABLE INITIALLY DEFERRED; SET CONSTRAINTS "identity_account_source_id_f22b5e05_fk_identity_source_id" IMMEDIATE;
+CREATE INDEX "identity_account_external_id_c0073668" ON "identity_account" ("external_id");
+CREATE INDEX "identity_account_external_id_c0073668_like" ON "identity_account" ("external_id" text_pattern_ops);
+CREATE INDEX "identity_account_subject_a4337ee9" ON "identity_account" ("subject");
+CREATE INDEX "identity_account_subject_a4337ee9_like" ON "identity_account" ("subject" text_pattern_ops);
+CREATE INDEX "identity_source_name_50ac0c6a_like" ON "identity_source" ("name" text_pattern_ops);
+CREATE INDEX "identity_source_tenant_id_7f696425" ON "identity_source" ("tenant_id");
+CREATE INDEX "identity_mapping_source_id_a04c61b1" ON "identity_mapping" ("source_id");
+CREATE INDEX "identity_account_source_id_f22b5e05" ON "identity_account" ("source_id");

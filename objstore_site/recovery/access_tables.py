@@ -17,6 +17,9 @@ IDENTITIES = (
     "iam_policy",
     "iam_oidc_provider",
     "iam_service_account",
+    "identity_source",
+    "identity_mapping",
+    "identity_account",
     "second_factor",
     "temp_url_key",
     "account_metadata",
@@ -29,6 +32,7 @@ SWITCHES = (
     ("account_user", "suspended", True),
     ("api_token", "revoked", True),
     ("auth_user", "is_active", False),
+    ("identity_source", "enabled", False),
     ("kms_key", "enabled", False),
     ("tenant", "suspended", True),
 )

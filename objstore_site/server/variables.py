@@ -8,7 +8,7 @@ from pathlib import Path
 
 from objstore_core.base.settings.sources import RawValue, is_service_link
 from objstore_site.local.complaint import Complaint
-from objstore_site.server import brokers, webhooks
+from objstore_site.server import brokers, identity, webhooks
 
 _MAX_FILE_BYTES = 1 << 20
 _SETTINGS = {
@@ -32,7 +32,7 @@ _READ = {
 # Starting without these would protect less than the operator believes.
 _PROTECTIVE = {
     "MINIO_KMS_": "give each bucket a default encryption",
-    "MINIO_IDENTITY_": "set up logins with `objstore oidc` or `objstore user`",
+    "MINIO_IDENTITY_": "set up logins with `objstore identity` or `objstore user`",
     "MINIO_POLICY_": "write the rules with `objstore policy`",
     "MINIO_CERT_PASSWD": "remove the passphrase from the private key",
 }
@@ -65,7 +65,7 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
     """The settings that the variables stand for. Refuses those that protect something."""
     for name, value in variables.items():
         for start, advice in _PROTECTIVE.items():
-            if name.startswith(start) and not is_off(value):
+            if name.startswith(start) and not (is_off(value) or identity.is_accepted(name)):
                 raise Complaint(f"{name} is not supported. Remove it, and {advice}.")
     if is_off(variables.get("MINIO_API_ROOT_ACCESS")):
         raise Complaint(
@@ -87,12 +87,16 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
         found |= dict.fromkeys(("OBJSTORE_ROOT_SECRET_KEY", "OBJSTORE_ADMIN_PASSWORD"), password)
     elif user or password:
         raise Complaint("Set both MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.")
+    if identity.sources(variables):
+        found["OBJSTORE_MINIO_IDENTITY"] = RawValue("true", "MINIO_IDENTITY_*")
     return found
 
 
 def ignored(variables: Mapping[str, str]) -> list[str]:
     unread = variables.keys() - _READ - brokers.used(variables)
-    return sorted(one for one in unread if not webhooks.is_used(one, variables))
+    return sorted(
+        one for one in unread if not (identity.is_used(one) or webhooks.is_used(one, variables))
+    )
 
 
 def _credential(variables: Mapping[str, str], names: tuple[str, str]) -> RawValue | None:

@@ -37,6 +37,7 @@ HOW_TOS = sorted(
 OWN_TEST = {
     "brokers.md": "tests/manual/test_shared_store.py",
     "cdn.md": "tests/objstore_features/cdn/test_edges.py",
+    "company-logins.md": "tests/objstore_features/identity/test_ldap.py",
     "events.md": "tests/manual/test_shared_store.py",
     "getting-started.md": "tests/manual/test_shared_store.py",
     "how-to/backups.md": "tests/manual/test_own_store.py",

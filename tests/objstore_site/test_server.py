@@ -53,7 +53,7 @@ def test_credentials_come_from_files_as_editors_save_them(tmp_path, encoding):
     assert variables.ignored(given) == ["MINIO_ODD"]
 
 
-@pytest.mark.parametrize("name", ["MINIO_KMS_AUTO_ENCRYPTION", "MINIO_IDENTITY_LDAP_SERVER_ADDR"])
+@pytest.mark.parametrize("name", ["MINIO_KMS_AUTO_ENCRYPTION", "MINIO_IDENTITY_PLUGIN_URL"])
 def test_a_variable_that_protects_something_is_not_passed_over(name):
     with pytest.raises(Complaint, match=name):
         variables.settings({name: "on"})

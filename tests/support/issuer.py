@@ -24,11 +24,12 @@ class Issuer(ThreadingHTTPServer):
         self.key = new_key("first")
         self.subject = "person-1"
         # These replace the claims of log-ins, and the entries of the metadata.
-        self.claims, self.metadata = {}, {}
+        self.claims, self.metadata, self.userinfo = {}, {}, {}
         self.paths, self.grants = [], {}
 
     def token(self, key=None, **claims):
         usual = {"iss": self.url, "sub": self.subject, "aud": "app", "exp": int(time.time()) + 600}
+        usual["iat"] = time.time()
         key = key or self.key
         return jwt.encode({"alg": "ES256", "kid": key.kid}, usual | claims, key)
 
@@ -42,6 +43,8 @@ class _Handler(BaseHTTPRequestHandler):
             issuer.grants[code := f"code-{len(issuer.paths)}"] = asked
             back = f"{asked['redirect_uri']}?{urlencode({'code': code, 'state': asked['state']})}"
             self.answer(302, {}, back)
+        elif target.path == "/realm/userinfo":
+            self.answer(200, {"sub": issuer.subject} | issuer.userinfo)
         elif target.path == "/realm/keys":
             self.answer(200, {"keys": [issuer.key.as_dict(private=False)]})
         else:
@@ -49,6 +52,7 @@ class _Handler(BaseHTTPRequestHandler):
                 "jwks_uri": "keys",
                 "authorization_endpoint": "auth",
                 "token_endpoint": "token",
+                "userinfo_endpoint": "userinfo",
             }
             urls = {name: f"{issuer.url}/{path}" for name, path in paths.items()}
             self.answer(200, {"issuer": issuer.url} | urls | issuer.metadata)

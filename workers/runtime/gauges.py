@@ -19,6 +19,7 @@ from objstore_core.jobs.models import STATES, FeedCursor
 from objstore_features.backup import status as backup_status
 from objstore_features.cdn import purges as cdn_purges
 from objstore_features.events import delivery
+from objstore_features.identity import status as identity_status
 from objstore_features.inventory import schedule as inventory_schedule
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.transfers import links
@@ -105,6 +106,7 @@ def measure() -> None:
     availability.measure()
     backup_status.measure()
     cdn_purges.measure()
+    identity_status.measure()
     database_disks.publish()
     delivery.measure()
     inventory_schedule.measure()

@@ -58,6 +58,9 @@ DECLARE
     rest interval;
     began timestamptz;
 BEGIN
+    IF the_family = 'identity_sync' THEN
+        RETURN EXISTS (SELECT FROM identity_source);
+    END IF;
     SELECT last_slot, interval_s IS NOT NULL INTO last, has_own_interval
       FROM job_family WHERE name = the_family;
     may_tend := last < now() - interval '30 s';

@@ -12,6 +12,12 @@ from django.http import HttpRequest, HttpResponse
 from objstore_api.dashboard import access_forms as forms
 from objstore_api.dashboard import iam_forms as iam
 from objstore_api.dashboard.form_fields import BucketsField
+from objstore_api.dashboard.identity_forms import (
+    MappingForm,
+    NewMappingForm,
+    NewSourceForm,
+    SourceForm,
+)
 from objstore_api.dashboard.pages.policy_tools import findings, tools_context
 from objstore_api.dashboard.router import page
 from objstore_api.dashboard.tabs import Tab, tab_rows
@@ -59,6 +65,11 @@ COLLECTIONS = (
     Collection(
         "tenants", "Tenants", "tenants", Role.OPERATOR, forms.NewTenantForm, forms.TenantForm
     ),
+    Collection("sources", "Sources", "identity-sources", Role.OPERATOR, NewSourceForm, SourceForm),
+    Collection(
+        "mappings", "Mappings", "identity-mappings", Role.OPERATOR, NewMappingForm, MappingForm
+    ),
+    Collection("people", "People", "identity-accounts", Role.OPERATOR, None, None),
 )
 _PAGES = {
     **{one.label: (one.url, one.role) for one in COLLECTIONS},
@@ -71,6 +82,7 @@ _PAGES = {
 _TAB_GROUPS = {
     "Keys": ("Access keys", "API tokens", "Sessions"),
     "Identities": ("Users", "Groups", "Roles", "Console accounts", "OIDC"),
+    "Company log-ins": ("Sources", "Mappings", "People"),
     "Policies": ("Policies",),
     "Activity": ("Failed requests", "Live requests", "Audit log"),
     "Tenancy": ("Tenants", "Usage", "Limits"),

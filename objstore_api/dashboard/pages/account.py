@@ -22,8 +22,8 @@ from objstore_api.dashboard.router import page
 from objstore_api.dashboard.views import PageView, errors_into
 from objstore_core.base.errors import AccessDenied, InvalidArgument
 from objstore_core.tenants import second_factor
-from objstore_core.tenants.iam import linked_logins
-from objstore_core.tenants.models import Role, SecondFactor
+from objstore_core.tenants.iam import external
+from objstore_core.tenants.models import AccountUser, Role, SecondFactor
 
 _PENDING_KEY = "pending_totp_key"
 
@@ -79,7 +79,10 @@ class _OwnLoginView(PageView):
 
     def require_password(self, password: str) -> None:
         """Wrong guesses count towards the lockout."""
-        if auth.authenticate(self.request, username=str(self.login), password=password) is None:
+        if (
+            auth.authenticate(self.request, username=str(self.login), password=password)
+            != self.login
+        ):
             raise AccessDenied("The password is wrong.")
 
 
@@ -94,6 +97,9 @@ class AccountView(_OwnLoginView):
         if form.is_valid():
             with errors_into(form):
                 self.require_password(form.cleaned_data["password"])
+                external.require_local(
+                    AccountUser.objects.filter(console_accounts__login=self.login).first()
+                )
                 self.login.set_password(form.cleaned_data["new"])
                 with transaction.atomic():
                     self.login.save(update_fields=["password"])
@@ -130,7 +136,7 @@ class TwoFactorView(_OwnLoginView):
         form = FactorForm(data)
         if oidc.is_recent_login(self.request):
             del form.fields["password"]
-        elif linked_logins.SESSION_KEY in self.request.session:
+        elif oidc.is_from_issuer(self.request):
             form.fields["password"].help_text = "If you have none, log out and log in again."
         return form
 

@@ -15,6 +15,7 @@ from django.views import View
 from objstore_api.dashboard.router import page
 from objstore_core.tenants import second_factor
 from objstore_core.tenants.iam import linked_logins
+from objstore_core.tenants.iam.external import IdentitySource
 
 
 def code_field(**options: Any) -> forms.CharField:
@@ -32,6 +33,12 @@ class LoginForm(AuthenticationForm):
             raise forms.ValidationError(second_factor.CODE_REFUSED)
         return given
 
+    def get_invalid_login_error(self) -> forms.ValidationError:
+        problem = getattr(self.request, "login_problem", None)
+        return (
+            forms.ValidationError(problem.message) if problem else super().get_invalid_login_error()
+        )
+
 
 class AdminLoginForm(LoginForm, AdminAuthenticationForm):
     """Also requires a staff user."""
@@ -42,7 +49,12 @@ class LoginView(views.LoginView):
     form_class = LoginForm
     template_name = "dashboard/login.html"
     next_page = "/ui/"
-    extra_context = {"has_oidc": linked_logins.is_enabled}
+    extra_context = {
+        "has_oidc": linked_logins.is_enabled,
+        "issuers": lambda: IdentitySource.objects.filter(kind="oidc", enabled=True).order_by(
+            "name"
+        ),
+    }
 
     def form_invalid(self, form: AuthenticationForm) -> HttpResponse:
         # Taking the flag keeps the middleware of django-axes from answering with plain text.

@@ -6,6 +6,7 @@ import importlib
 import json
 from datetime import timedelta
 from typing import Any
+from urllib.parse import quote, unquote
 
 from axes.handlers.proxy import AxesProxyHandler
 from django import forms
@@ -32,12 +33,20 @@ PENDING_S = 600
 # The issuer is asked again after this, so that it can lock a person out.
 SESSION_LENGTH = timedelta(hours=8)
 _COOKIE = _AWAITING_CODE = "oidc_pending"
+# In the session of a log-in through an identity source: the console account's id.
+_SOURCE_ACCOUNT = "source_account"
 _EXPIRED = "The log-in took too long. Try again."
+
+
+def is_from_issuer(request: HttpRequest) -> bool:
+    """Whether the session began with an OIDC log-in."""
+    keys = set(request.session.keys())
+    return _AWAITING_CODE not in keys and bool(keys & {linked_logins.SESSION_KEY, _SOURCE_ACCOUNT})
 
 
 def is_recent_login(request: HttpRequest) -> bool:
     """Whether the session began at the issuer within the last `PENDING_S` seconds."""
-    if linked_logins.SESSION_KEY not in request.session:
+    if not is_from_issuer(request):
         return False
     began = request.session.get_expiry_date() - SESSION_LENGTH
     return clock.now() - began < timedelta(seconds=PENDING_S)
@@ -47,9 +56,14 @@ class CodeForm(forms.Form):
     code = code_field()
 
 
-class _OidcView(View):
+class OidcView(View):
+    cookie, cookie_path = _COOKIE, "/ui/login/oidc/"
+
+    def is_enabled(self) -> bool:
+        return linked_logins.is_enabled()
+
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
-        if not linked_logins.is_enabled():
+        if not self.is_enabled():
             raise Http404
         try:
             return super().dispatch(request, *args, **kwargs)
@@ -76,54 +90,79 @@ class _OidcView(View):
             )
         return account
 
+    def send_to_issuer(self, url: str, pending: dict[str, str]) -> HttpResponse:
+        response = HttpResponseRedirect(url)
+        # A cookie, so that anonymous requests store nothing.
+        response.set_signed_cookie(
+            self.cookie,
+            quote(json.dumps(pending | {"next": self.request.GET.get("next", "")[:1000]}), safe=""),
+            max_age=PENDING_S,
+            path=self.cookie_path,
+            secure=self.request.is_secure() or settings.SESSION_COOKIE_SECURE,
+            httponly=True,
+            samesite="Lax",
+        )
+        return response
+
+    def pending(self) -> dict[str, str]:
+        cookie = self.request.get_signed_cookie(self.cookie, None, max_age=PENDING_S)
+        if cookie is None:
+            raise AccessDenied(_EXPIRED)
+        return dict(json.loads(unquote(cookie)))
+
+    def proceed(self, account: ConsoleAccount, target: str) -> HttpResponse:
+        """After the issuer's answer: ask for the second factor, or log in."""
+        if SecondFactor.objects.filter(user=account.login).exists():
+            session = self.request.session
+            session.flush()
+            session[_AWAITING_CODE] = [account.oidc_subject, target, clock.timestamp() + PENDING_S]
+            if not account.oidc_subject:
+                session[_SOURCE_ACCOUNT] = str(account.pk)
+            response: HttpResponse = redirect("ui:oidc_code")
+        else:
+            response = self.enter(account, target)
+        response.delete_cookie(self.cookie, self.cookie_path)
+        return response
+
     def enter(self, account: ConsoleAccount, target: str) -> HttpResponse:
         self.request.session.flush()
         auth.login(self.request, account.login, "django.contrib.auth.backends.ModelBackend")
-        self.request.session[linked_logins.SESSION_KEY] = account.oidc_subject
+        if account.oidc_subject:
+            self.request.session[linked_logins.SESSION_KEY] = account.oidc_subject
+        else:
+            self.request.session[_SOURCE_ACCOUNT] = str(account.pk)
         self.request.session.set_expiry(clock.now() + SESSION_LENGTH)
         is_local = url_has_allowed_host_and_scheme(target, self.request.get_host())
         return HttpResponseRedirect(target if is_local else "/ui/")
 
 
 @page("login/oidc/", "oidc_start")
-class StartView(_OidcView):
+class StartView(OidcView):
     def get(self, request: HttpRequest) -> HttpResponse:
-        url, pending = self.flow.begin(self.redirect_uri)
-        response = HttpResponseRedirect(url)
-        # A cookie, so that anonymous requests store nothing.
-        response.set_signed_cookie(
-            _COOKIE,
-            json.dumps(pending | {"next": request.GET.get("next", "")[:1000]}),
-            max_age=PENDING_S,
-            path=request.path,
-            secure=request.is_secure() or settings.SESSION_COOKIE_SECURE,
-            httponly=True,
-            samesite="Lax",
-        )
-        return response
+        return self.send_to_issuer(*self.flow.begin(self.redirect_uri))
 
 
 @page("login/oidc/callback/", "oidc_callback")
-class CallbackView(_OidcView):
+class CallbackView(OidcView):
     def get(self, request: HttpRequest) -> HttpResponse:
-        cookie = request.get_signed_cookie(_COOKIE, None, max_age=PENDING_S)
-        if cookie is None:
-            raise AccessDenied(_EXPIRED)
-        pending = json.loads(cookie)
+        pending = self.pending()
         account = self.account_of(self.flow.finish(self.redirect_uri, pending, request.GET))
-        if SecondFactor.objects.filter(user=account.login).exists():
-            request.session.flush()
-            until = clock.timestamp() + PENDING_S
-            request.session[_AWAITING_CODE] = [account.oidc_subject, pending["next"], until]
-            response: HttpResponse = redirect("ui:oidc_code")
-        else:
-            response = self.enter(account, pending["next"])
-        response.delete_cookie(_COOKIE, reverse("ui:oidc_start"))
-        return response
+        return self.proceed(account, pending["next"])
 
 
 @page("login/oidc/code/", "oidc_code")
-class CodeView(_OidcView):
+class CodeView(OidcView):
+    def is_enabled(self) -> bool:
+        return super().is_enabled() or _SOURCE_ACCOUNT in self.request.session
+
+    def account_of(self, subject: str) -> ConsoleAccount:
+        if subject:
+            return super().account_of(subject)
+        awaited = self.request.session[_SOURCE_ACCOUNT]
+        if account := ConsoleAccount.objects.filter(pk=awaited, login__is_active=True).first():
+            return account
+        raise AccessDenied(_EXPIRED)
+
     def get(self, request: HttpRequest) -> HttpResponse:
         return self.show(200, form=CodeForm())
 

@@ -41,6 +41,7 @@ SECTIONS = (
     Section("Access keys", "Credentials for S3 clients.", "access_keys"),
     Section("Tenants and users", "Accounts and their log-ins.", "tenants users console_accounts"),
     Section("IAM", "Groups, roles, policies, OIDC providers and temporary sessions.", "iam"),
+    Section("Company log-ins", "LDAP and OIDC sources, and their mappings.", "identity_sources"),
     Section(
         "Usage and limits", "Storage, traffic, quotas and rate limits.", "usage traffic limits"
     ),

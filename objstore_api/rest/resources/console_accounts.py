@@ -19,6 +19,7 @@ from objstore_api.rest.router import route
 from objstore_api.rest.serializers import Shape, Text
 from objstore_api.rest.views import ApiView
 from objstore_core.tenants.administration import denials, logins
+from objstore_core.tenants.iam import external
 from objstore_core.tenants.models import Role
 
 
@@ -89,5 +90,6 @@ class ConsoleAccountView(ApiView):
     @extend_schema(responses={204: None})
     def delete(self, request: Request, account_id: UUID) -> Response:
         """Delete a console account and end its sessions."""
+        external.require_local(self.identity.console_accounts().get(pk=account_id).user)
         logins.delete(self.identity, account_id)
         return Response(status=204)

@@ -14,6 +14,7 @@ from objstore_api.rest.serializers import Shape, Text
 from objstore_api.rest.views import ApiView, DataView
 from objstore_core.tenants.administration import drafts
 from objstore_core.tenants.models import Role
+from objstore_features.identity import grants
 
 
 class ExplainSerializer(NewOwned):
@@ -87,7 +88,9 @@ class ExplainView(DataView):
         given = self.body(ExplainSerializer)
         tenant, name = given.pop("tenant", self.chosen_tenant), given.pop("user", None)
         user = None if given.pop("anonymous") else self.identity.find_user(tenant, name)
-        return Response(simulation.explain(self.identity, self.client(), user, **given)._asdict())
+        decision = simulation.explain(self.identity, self.client(), user, **given)
+        groups = grants.explain(user.id) if user and not decision.allowed else ""
+        return Response(decision._replace(reason=decision.reason + groups)._asdict())
 
 
 @route("policy-check")

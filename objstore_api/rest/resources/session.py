@@ -62,6 +62,8 @@ class SessionView(ApiView):
         # Taking the flag keeps the middleware of django-axes from answering with plain text.
         if vars(self.original).pop("axes_locked_out", False):
             raise Throttled(detail="Too many failed log-ins. Try again later.")
+        if problem := vars(self.original).get("login_problem"):
+            raise problem
         if login is None:
             raise AuthenticationFailed("The user name or the password is wrong.")
         if not verified:

@@ -35,7 +35,7 @@ ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS | iam_absent.ACTIONS, "sts"
 
 _WEB_IDENTITY = "AssumeRoleWithWebIdentity"
 _SERVICES = {name: service for service in ACTIONS for name in ACTIONS[service]}
-_SERVICES[_WEB_IDENTITY] = "sts"
+_SERVICES[_WEB_IDENTITY] = _SERVICES[sts.LDAP_IDENTITY] = "sts"
 # Ignoring one of these would grant more than the client asked for.
 _UNSUPPORTED = ("PermissionsBoundary", "SerialNumber", "TokenCode", "ProviderId")
 # Importing the JWT library and parsing a token must not hold up the event loop.
@@ -74,7 +74,10 @@ async def serve(call: Call, store: Store) -> Reply:
     for name in parameters.keys() & _UNSUPPORTED:
         raise OperationNotImplemented(f"{name} is not supported.")
     keys = connection_keys(call.peer, call.secure, call.headers)
-    if action == _WEB_IDENTITY:
+    if action == sts.LDAP_IDENTITY or (action == _WEB_IDENTITY and not sts.names_role(parameters)):
+        logins = importlib.import_module("objstore_api.s3.query.logins")
+        result = await logins.serve(store, parameters, call.peer)
+    elif action == _WEB_IDENTITY:
         claims = await _verify(parameters["WebIdentityToken"])
         result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
     else:

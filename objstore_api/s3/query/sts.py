@@ -17,6 +17,9 @@ from objstore_core.tenants.iam.session_tags import SessionTags
 # MinIO's users give tools that demand an ARN one such as `arn:xxx:xxx:xxx:xxxx`. Any other wrong
 # ARN stays an error, so that a typing mistake does not yield the caller's own permissions.
 _NO_ROLE = re.compile(r"(arn(:x+)+)?")
+# What MinIO derives from an issuer's client id. The token's audience says the same.
+_MINIO_ROLE = "arn:minio:iam:"
+LDAP_IDENTITY = "AssumeRoleWithLDAPIdentity"
 _ROLE_ONLY = ("Tags", "TransitiveTagKeys", "SourceIdentity", "ExternalId", "PolicyArns")
 
 
@@ -28,7 +31,7 @@ def get_caller_identity(actor: Actor, given: Parameters) -> Result:
 
 
 def get_session_token(actor: Actor, given: Parameters) -> Result:
-    return _issued(sessions.get_session_token(actor, given.integer("DurationSeconds")))
+    return render(sessions.get_session_token(actor, given.integer("DurationSeconds")))
 
 
 def assume_role(actor: Actor, given: Parameters) -> Result:
@@ -36,7 +39,7 @@ def assume_role(actor: Actor, given: Parameters) -> Result:
         return _assume_without_role(actor, given)
     transitive = given.members("TransitiveTagKeys")
     tags = SessionTags(given.tags(), transitive, given.get("SourceIdentity"))
-    return _issued(sessions.assume_role(actor, _role_request(given), tags, given.get("ExternalId")))
+    return render(sessions.assume_role(actor, _role_request(given), tags, given.get("ExternalId")))
 
 
 def assume_role_with_web_identity(
@@ -45,19 +48,32 @@ def assume_role_with_web_identity(
     if given.tags() or given.members("TransitiveTagKeys") or "SourceIdentity" in given:
         raise ValidationError("A web identity's tags and source identity come from its token.")
     issued = sessions.assume_role_with_web_identity(claims, _role_request(given), keys)
-    return _issued(issued) | {
+    return render(issued) | {
         "SubjectFromWebIdentityToken": claims["sub"],
         "Provider": claims["iss"],
         "Audience": issued.session.audience,
     }
 
 
-def _assume_without_role(actor: Actor, given: Parameters) -> Result:
+def names_role(given: Parameters) -> bool:
+    """Whether a log-in asks for an IAM role, rather than for the person's own rights."""
+    arn = given.get("RoleArn", "")
+    return not (_NO_ROLE.fullmatch(arn) or arn.startswith(_MINIO_ROLE))
+
+
+def require_no_role(given: Parameters) -> None:
+    """Refuse the parameters that only the session of a role can honour."""
+    if names_role(given):
+        raise ValidationError("This action takes no RoleArn. Call AssumeRole with its credentials.")
     for name, value in given.items():
         if value and (parameter := name.partition(".")[0]) in _ROLE_ONLY:
             raise ValidationError(f"{parameter} needs the RoleArn of a role.")
+
+
+def _assume_without_role(actor: Actor, given: Parameters) -> Result:
+    require_no_role(given)
     duration_s = given.integer("DurationSeconds")
-    return _issued(sessions.assume_without_role(actor, duration_s, given.get("Policy")))
+    return render(sessions.assume_without_role(actor, duration_s, given.get("Policy")))
 
 
 def _role_request(given: Parameters) -> sessions.RoleRequest:
@@ -70,7 +86,7 @@ def _role_request(given: Parameters) -> sessions.RoleRequest:
     )
 
 
-def _issued(issued: sessions.Credentials) -> dict[str, Any]:
+def render(issued: sessions.Credentials) -> dict[str, Any]:
     session = issued.session
     assumed = {"Arn": session.arn, "AssumedRoleId": f"{session.role_id}:{session.name}"}
     return {

@@ -217,6 +217,7 @@ standby_lag_bytes = Metric("objstore_standby_lag_bytes", STATE, "WAL that a stan
 database_disk_free = Metric("objstore_database_disk_free_bytes", STATE, "Free space for an embedded PostgreSQL, by host and path.", "disk")
 database_disk_low = Metric("objstore_database_disk_low", STATE, "1 if the WAL that PostgreSQL may keep could use up the free space above its reserve.", "disk")
 database_full = Metric("objstore_database_full", STATE, "1 while writes are refused because the database's disk is nearly full.")
+identity_sync_age = Metric("objstore_identity_sync_age_seconds", STATE, "Time since all people of an identity source were last checked.", "source")
 backup_overdue = Metric("objstore_backup_overdue", STATE, "1 if no recent database backup has passed its restore test; 0 while backups are off or were never possible.")
 backup_missing = Metric("objstore_backup_missing", STATE, "1 if the database has no backup that passed a restore test, even if none is possible; 0 while backups are off.")
 backup_age = Metric("objstore_backup_age_seconds", STATE, "Age of the newest database backup that passed its restore test.")

@@ -377,6 +377,7 @@ class Cluster:
     admin_password: str = setting("", "Password of the console's user `admin`, set at each start; generated if empty.", env="OBJSTORE_ADMIN_PASSWORD")
     minio_webhooks: bool = setting("false", "Register the webhooks and brokers of `MINIO_NOTIFY_*` at each start, as `objstore server` does.", env="OBJSTORE_MINIO_WEBHOOKS")
     apply: Path | None = setting("", "File of tenants, buckets and users that is applied at each start, before the store is ready.", kind=text.optional_path, env="OBJSTORE_APPLY")
+    minio_identity: bool = setting("false", "Register the identity sources of `MINIO_IDENTITY_*` at each start, as `objstore server` does.", env="OBJSTORE_MINIO_IDENTITY")
     default_buckets: str = setting("", "Buckets of the first tenant that each start creates if they are missing, such as `a,b:download`. `objstore server` also takes `MINIO_DEFAULT_BUCKETS` and empty directories.", env="OBJSTORE_DEFAULT_BUCKETS")
 
 

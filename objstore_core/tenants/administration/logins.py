@@ -16,7 +16,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.tenants import audit
 from objstore_core.tenants.administration import denials
-from objstore_core.tenants.iam import linked_logins
+from objstore_core.tenants.iam import external, linked_logins
 from objstore_core.tenants.models import ConsoleAccount, Role
 from objstore_core.tenants.roles import Identity
 
@@ -34,6 +34,7 @@ def create(
     _require_grantable(by, role)
     linked = by.find_user(tenant, user)
     denials.require_new_credential(by, linked, "CreateLoginProfile")
+    external.require_local(linked)
     login = User(username=User.normalize_username(username))
     try:
         login.clean_fields(exclude=["password"])
@@ -76,6 +77,7 @@ def update(
     account = by.console_accounts().get(pk=account_id)
     _require_grantable(by, role or account.role)
     denials.require(by, account.user, "UpdateLoginProfile")
+    external.require_local(account.user)
     if password is not None or oidc_subject not in (None, "", account.oidc_subject):
         denials.require_new_credential(by, account.user, "UpdateLoginProfile")
     login = account.login

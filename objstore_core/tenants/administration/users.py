@@ -15,7 +15,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.tenants import accounts, audit
 from objstore_core.tenants.administration import denials, iam, logins
-from objstore_core.tenants.iam import entities, principals
+from objstore_core.tenants.iam import entities, external, principals
 from objstore_core.tenants.iam.actors import lock_tenant
 from objstore_core.tenants.models import AccountUser, Role, Tenant
 from objstore_core.tenants.policy.parser import validate_user_policy
@@ -57,6 +57,8 @@ def update(by: Identity, user_id: UUID, **changes: Any) -> AccountUser:
         denials.require(by, user, "PutUserPolicy")
     if changes.get("suspended", user.suspended) != user.suspended:
         denials.require(by, user, "UpdateUser")
+    if "suspended" in changes:
+        external.note_suspension(user, suspended=changes["suspended"])
     if wanted:
         iam.update(iam.actor_for(by, user.tenant), user, **wanted)
     if "policy" in changes:

@@ -66,6 +66,7 @@ def _session(row: dict[str, Any]) -> Session:
         issued_at=datetime.fromisoformat(row["created"]),
         policy=session_policy(row["policy"], row["managed"]),
         claims=row["claims"],
+        is_full_login=not (row["role_id"] or row["policy"] or row["source_key_id"]),
     )
 
 

@@ -14,7 +14,7 @@ from objstore_core.base.errors import (
     MalformedPolicyDocument,
     NoSuchEntity,
 )
-from objstore_core.tenants.iam import limits, principals
+from objstore_core.tenants.iam import external, limits, principals
 from objstore_core.tenants.iam.actors import Actor, change
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
 from objstore_core.tenants.iam.operations import Facts
@@ -127,6 +127,8 @@ def save_changes(
     changes = {key: new for key, new in _checked(changes).items() if new != getattr(entity, key)}
     if isinstance(entity, IamRole) and "trust_policy" in changes:
         _check_principals(changes["trust_policy"], entity)
+    if isinstance(entity, IamGroup) and "name" in changes:
+        external.require_local(entity)
     if changes:
         actor.record("change", entity, **changes)
         for key, value in changes.items():
@@ -167,6 +169,7 @@ def delete(actor: Actor, model: type[Entity], name: str, *, force: bool = False)
     if isinstance(entity, Holder) and force:
         require_emptying(actor, entity)
     if isinstance(entity, IamGroup):
+        external.require_local(entity)
         touch(members(entity))
     if isinstance(entity, Principal):
         principals.forget(entity)

@@ -8,7 +8,7 @@ from django.db.models import QuerySet
 from objstore_core.base.config import config
 from objstore_core.base.errors import EntityAlreadyExists, ValidationError
 from objstore_core.tenants import audit
-from objstore_core.tenants.iam import limits
+from objstore_core.tenants.iam import external, limits
 from objstore_core.tenants.models import ConsoleAccount
 
 # In the Django session of an OIDC log-in: the subject that it was made with.
@@ -31,6 +31,7 @@ def accounts_of(subject: str) -> QuerySet[ConsoleAccount]:
 @transaction.atomic
 def link(account: ConsoleAccount, subject: str, actor: str) -> None:
     """An empty subject removes the link. Sessions of the previous subject end."""
+    external.require_local(account.user)
     subject = _normalized(limits.check_text("oidc_subject", subject, 255))
     if subject and not is_enabled():
         raise ValidationError(

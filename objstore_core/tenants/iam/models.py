@@ -206,6 +206,7 @@ class IamSession(models.Model):
     policy = models.TextField(blank=True)
     policy_arns = models.JSONField(default=list)
     # Where it came from: an access key or a provider's token, perhaps through another session.
+    # With neither, it came from a log-in at an identity source.
     source_key = models.ForeignKey(
         "tenants.AccessKey", models.CASCADE, related_name="+", null=True, db_constraint=False
     )
@@ -229,7 +230,7 @@ class IamSession(models.Model):
         verbose_name = "temporary session"
         constraints = [
             models.CheckConstraint(
-                condition=Q(source_key__isnull=True) ^ Q(provider__isnull=True),
+                condition=Q(source_key__isnull=True) | Q(provider__isnull=True),
                 name="iam_session_source",
             )
         ]

@@ -47,6 +47,7 @@ LEEWAY_S = 60
 ALGORITHMS = [f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (256, 384, 512)]
 
 _MALFORMED = (JoseError, ValueError, TypeError, KeyError, AttributeError, RecursionError)
+FETCH_ERRORS = (requests.RequestException, OSError, *_MALFORMED)
 
 
 @dataclass(frozen=True)
@@ -63,19 +64,25 @@ class _Issuer:
     tried_at: float = float("-inf")
 
 
-# Bounded by the setting.
+# Bounded by the setting and the identity sources.
 _issuers: dict[str, _Issuer] = {}
 
 
-def issuer_of(token: str) -> str:
-    """The allowed issuer that a token claims to be from. Nothing is fetched or verified."""
+def unverified_claims(token: str) -> dict[str, Any]:
+    """What a token says. Nothing is fetched or verified."""
     token = _cleaned(token)
     if len(token) > MAX_TOKEN_LENGTH:
         raise InvalidIdentityToken(f"A token has at most {MAX_TOKEN_LENGTH} characters.")
     try:
-        issuer = json.loads(jws.extract_compact(token.encode(), registry=_registry()).payload)[
-            "iss"
-        ]
+        return {**json.loads(jws.extract_compact(token.encode(), registry=_registry()).payload)}
+    except _MALFORMED:
+        raise InvalidIdentityToken() from None
+
+
+def issuer_of(token: str) -> str:
+    """The allowed issuer that a token claims to be from. Nothing is fetched or verified."""
+    try:
+        issuer = unverified_claims(token)["iss"]
         if not config().oidc.allows(issuer):
             raise InvalidIdentityToken("The operator does not allow this issuer.")
         return str(issuer.rstrip("/"))
@@ -88,13 +95,18 @@ def verify(token: str) -> dict[str, Any]:
 
     An e-mail address is left out unless the issuer has verified it.
     """
-    token, issuer = _cleaned(token), issuer_of(token)
+    return verify_with(token, partial(discover, issuer_of(token)))
+
+
+def verify_with(token: str, discovery: Callable[..., Discovery]) -> dict[str, Any]:
+    """`verify` with the keys of `discovery`, which takes `max_age_s`. The issuer is not checked."""
+    token = _cleaned(token)
     try:
         registry = _registry()
         try:
-            claims = jwt.decode(token, discover(issuer).keys, registry=registry).claims
+            claims = jwt.decode(token, discovery().keys, registry=registry).claims
         except InvalidKeyIdError:
-            keys = discover(issuer, max_age_s=REFETCH_AFTER_S).keys
+            keys = discovery(max_age_s=REFETCH_AFTER_S).keys
             claims = jwt.decode(token, keys, registry=registry).claims
         required: Any = {name: {"essential": True} for name in ("sub", "aud", "exp")}
         now = int(clock.timestamp())
@@ -115,6 +127,13 @@ def discover(issuer: str, max_age_s: float = KEYS_MAX_AGE_S) -> Discovery:
     if not config().oidc.allows(issuer):
         raise InvalidIdentityToken("The operator does not allow this issuer.")
     issuer = issuer.rstrip("/")
+    return cached(issuer, partial(_fetch_discovery, issuer), max_age_s)
+
+
+def cached(
+    issuer: str, fetch: Callable[[], tuple[Mapping[str, Any], KeySet]], max_age_s: float
+) -> Discovery:
+    """An issuer's metadata and keys, which are fetched again once they are too old."""
     state = _issuers.setdefault(issuer, _Issuer())
     known = state.discovery
     if known is not None and monotonic() - known.fetched_at < max_age_s:
@@ -122,8 +141,8 @@ def discover(issuer: str, max_age_s: float = KEYS_MAX_AGE_S) -> Discovery:
     with state.lock:
         if monotonic() - state.tried_at >= REFETCH_AFTER_S:
             try:
-                state.discovery = _fetch_discovery(issuer)
-            except (requests.RequestException, OSError, *_MALFORMED) as error:
+                state.discovery = Discovery(*fetch(), monotonic())
+            except FETCH_ERRORS as error:
                 log.warning("OIDC discovery failed", extra={"issuer": issuer, "why": str(error)})
             state.tried_at = monotonic()
         known = state.discovery
@@ -170,19 +189,20 @@ def _registry() -> jws.JWSRegistry:
     return jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
 
 
-def _fetch_discovery(issuer: str) -> Discovery:
+def _fetch_discovery(issuer: str) -> tuple[Mapping[str, Any], KeySet]:
     url = f"{issuer}/.well-known/openid-configuration"
-    metadata = within_deadline(issuer, partial(_fetch_json, url))
+    metadata = within_deadline(issuer, partial(fetch_json, url))
     if metadata["issuer"].rstrip("/") != issuer:
         raise ValueError(f"the metadata is that of {metadata['issuer']!r}")
-    keys = within_deadline(issuer, partial(_fetch_json, endpoint(metadata, "jwks_uri")))
-    return Discovery(metadata, KeySet.import_key_set(keys), monotonic())
+    keys = within_deadline(issuer, partial(fetch_json, endpoint(metadata, "jwks_uri")))
+    return metadata, KeySet.import_key_set(keys)
 
 
-def _fetch_json(url: str) -> Any:
+def fetch_json(url: str, headers: Mapping[str, str] | None = None) -> Any:
+    """A JSON document of bounded size. Call it through `within_deadline`."""
     body, session = b"", requests.Session()
     configure_session(session)
-    with session, session.get(url, stream=True, **request_options()) as response:
+    with session, session.get(url, headers=headers, stream=True, **request_options()) as response:
         if response.status_code != 200:
             raise ValueError(f"{url} answered {response.status_code}")
         for chunk in response.iter_content(16 << 10):

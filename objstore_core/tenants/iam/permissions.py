@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore_core.base.errors import NoSuchEntity
-from objstore_core.tenants.iam import entities, limits, policies
+from objstore_core.tenants.iam import entities, external, limits, policies
 from objstore_core.tenants.iam.actors import Actor, change
 from objstore_core.tenants.iam.entities import Holder, noun
 from objstore_core.tenants.iam.models import IamGroup, Membership
@@ -42,6 +42,8 @@ def delete_inline(actor: Actor, model: type[Holder], name: str, policy_name: str
 def attach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
     operation = f"Attach{noun(model)}Policy"
     holder = entities.find(actor, model, name, operation, policy_arn=arn)
+    if isinstance(holder, AccountUser):
+        external.require_local(holder)
     policies.resolve(actor.tenant, arn)
     if arn not in holder.attached_policies:
         holder.attached_policies.append(arn)
@@ -55,6 +57,8 @@ def attach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
 def detach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
     operation = f"Detach{noun(model)}Policy"
     holder = entities.find(actor, model, name, operation, policy_arn=arn)
+    if isinstance(holder, AccountUser):
+        external.require_local(holder)
     if arn not in holder.attached_policies:
         raise NoSuchEntity(f"The policy is not attached to the {holder.KIND}.")
     holder.attached_policies.remove(arn)
@@ -65,6 +69,7 @@ def detach(actor: Actor, model: type[Holder], name: str, arn: str) -> None:
 @change
 def add_member(actor: Actor, group_name: str, user_name: str) -> None:
     group = entities.find(actor, IamGroup, group_name, "AddUserToGroup")
+    external.require_local(group)
     user = _user(actor, user_name)
     if Membership.objects.get_or_create(group=group, user=user)[1]:
         limits.check_count("groups of a user", user.memberships.count(), limits.GROUPS_PER_USER)
@@ -75,6 +80,7 @@ def add_member(actor: Actor, group_name: str, user_name: str) -> None:
 @change
 def remove_member(actor: Actor, group_name: str, user_name: str) -> None:
     group = entities.find(actor, IamGroup, group_name, "RemoveUserFromGroup")
+    external.require_local(group)
     user = _user(actor, user_name)
     if Membership.objects.filter(group=group, user=user).delete()[0]:
         entities.touch(AccountUser.objects.filter(pk=user.pk))

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import product
 from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 
@@ -90,13 +91,31 @@ def assume_without_role(actor: Actor, duration_s: int | None, policy: str | None
         raise AccessDenied("AssumeRole without a role needs an access key, not a session.")
     if replace(actor, is_administrator=True).decide("sts:AssumeRole", "*").is_explicit_deny:
         raise AccessDenied(f"{caller.arn} is not authorized to perform sts:AssumeRole.")
+    session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
+    return _issue_without_role(actor.name, session, duration_s, policy, caller.expires_at)
+
+
+def issue_for_login(
+    user_id: UUID, person: str, duration_s: int | None, policy: str | None, limit: datetime | None
+) -> Credentials:
+    """The same for a person whom an identity source has authenticated. It ends by `limit`."""
+    session = IamSession(user_id=user_id, issued_to=person)
+    return _issue_without_role(person, session, duration_s, policy, limit)
+
+
+def _issue_without_role(
+    actor: str,
+    session: IamSession,
+    duration_s: int | None,
+    policy: str | None,
+    limit: datetime | None,
+) -> Credentials:
     duration_s = limits.SESSION_DEFAULT_S if duration_s is None else duration_s
     limits.check_range("duration", duration_s, limits.SESSION_MIN_S, ROLELESS_SESSION_MAX_S)
-    session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
     if policy is not None:
         limits.check_text("session_policy", policy, MAX_POLICY_LENGTH)
         session.policy = translate(policy).require_exact().document
-    return _issue(actor.name, session, duration_s, caller.expires_at)
+    return _issue(actor, session, duration_s, limit)
 
 
 @transaction.atomic

@@ -67,6 +67,10 @@ def put(actor: Actor, name: str, document: str, *, exact: bool = False) -> Seque
     if present is not None and present.is_built_in and name in MINIO_BUILT_IN:
         for model in (AccountUser, IamGroup):
             for holder in policies.holders(actor.tenant, model, present.arn):
+                if hasattr(holder, "external"):  # a claim names the policy
+                    holder.attached_policies[holder.attached_policies.index(present.arn)] = arn
+                    holder.save(update_fields=["attached_policies"])
+                    continue
                 permissions.detach(actor, model, holder.name, present.arn)
                 permissions.attach(actor, model, holder.name, arn)
     return translation.findings

@@ -38,7 +38,8 @@ def for_reading(actor: Actor, name: str, *, is_own: bool = False) -> Actor:
 def for_change(actor: Actor, name: str, *, is_own: bool = False) -> Actor:
     """`for_reading` for a change of identities, which could give the caller a wider credential."""
     caller = actor.caller
-    if caller is not None and (caller.key_policy or (caller.session and not caller.is_role)):
+    is_derived = caller and caller.session and not (caller.is_role or caller.session.is_full_login)
+    if caller is not None and (caller.key_policy or is_derived):
         raise AccessDenied(
             "A user's temporary credentials, and a service account with a policy of its own,"
             " cannot change users, groups, policies or keys."

@@ -13,7 +13,7 @@ from django.db.models import Q
 from objstore_core.base import clock
 from objstore_core.base.errors import AccessDenied, DeleteConflict, InvalidArgument
 from objstore_core.tenants import credentials
-from objstore_core.tenants.iam import entities
+from objstore_core.tenants.iam import entities, external
 from objstore_core.tenants.iam.actors import Actor, change
 from objstore_core.tenants.minio import names, rights
 from objstore_core.tenants.models import AccountUser, Role
@@ -41,6 +41,7 @@ def put(actor: Actor, name: str, secret: str, *, enabled: bool = True) -> None:
     actor = rights.for_change(actor, "CreateUser", is_own=is_own)
     user = names.lookup(actor, AccountUser, name) or entities.create(actor, AccountUser, name)
     actor.require("CreateAccessKey", user.arn, entities.facts_of(user))
+    external.require_local(user)
     key = user.keys.filter(pk=name).first()
     if key is None:
         expires_at = caller.expires_at if caller and not caller.session else None
@@ -93,7 +94,9 @@ def is_caller(actor: Actor, name: str) -> bool:
     caller = actor.caller
     if caller is None or caller.is_role or caller.user_name != name:
         return False
-    return AccountUser.objects.filter(pk=caller.user_id, keys=name).exists()
+    return AccountUser.objects.filter(
+        Q(keys=name) | Q(external__isnull=False), pk=caller.user_id
+    ).exists()
 
 
 def require_outliving(actor: Actor, expires_at: datetime | None) -> None:
@@ -118,6 +121,7 @@ def _set_status(actor: Actor, user: AccountUser, enabled: bool) -> None:
     if enabled and user.keys.filter(pk=user.name, enabled=False).exists():
         actor.require("UpdateAccessKey", user.arn, entities.facts_of(user))
         credentials.enable(user.name, actor.name)
+    external.note_suspension(user, suspended=not enabled)
     if user.suspended != enabled:
         return
     _refuse_own(actor, user)

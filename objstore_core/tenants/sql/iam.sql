@@ -27,8 +27,10 @@ BEGIN
         WHERE k.id = s.source_key_id AND k.enabled
           AND NOT (SELECT u.suspended OR (SELECT t.suspended FROM tenant t WHERE t.id = u.tenant_id)
                    FROM account_user u WHERE u.id = k.user_id);
-    ELSE
+    ELSIF s.provider_id IS NOT NULL THEN
         PERFORM FROM iam_oidc_provider p WHERE p.id = s.provider_id AND p.client_ids ? s.audience;
+    ELSIF s.parent_id IS NULL THEN
+        PERFORM FROM identity_account a WHERE a.user_id = s.user_id AND a.state = 'active';
     END IF;
     IF NOT FOUND THEN RETURN; END IF;
     RETURN QUERY

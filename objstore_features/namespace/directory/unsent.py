@@ -24,6 +24,7 @@ _SWITCHES = {
     "account_user": ("suspended", True),
     "api_token": ("revoked", True),
     "auth_user": ("is_active", False),
+    "identity_source": ("enabled", False),
     "tenant": ("suspended", True),
 }
 # Cells are added and removed only with the directory that is in office.

@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 
 from objstore_api.rest.resources import iam, users
 from objstore_core.base.errors import NoSuchEntity
+from objstore_core.tenants.iam import external
 from objstore_core.tenants.iam.built_in import BUILT_IN
 from objstore_core.tenants.iam.entities import Entity
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy
@@ -68,7 +69,9 @@ class _Entity(Resource):
 
     def _id(self) -> object:
         rows = self.model.objects.filter(tenant__name=self.tenant, name=self.name)
-        return rows.values_list("pk", flat=True).first()
+        found = rows.first()
+        external.require_local(found)
+        return found and found.pk
 
     def _policy_arns(self) -> dict[str, str]:
         own = ManagedPolicy.objects.filter(tenant__name=self.tenant).select_related("tenant")
@@ -97,7 +100,7 @@ class User(_Entity):
 
     @classmethod
     def names(cls, tenant: str) -> Iterable[str]:
-        rows = AccountUser.objects.filter(tenant__name=tenant, is_root=False)
+        rows = AccountUser.objects.filter(tenant__name=tenant, is_root=False, external=None)
         return rows.values_list("name", flat=True)
 
     def write(self, current: Json | None) -> None:
@@ -109,6 +112,12 @@ class User(_Entity):
 class Group(_Entity):
     section, noun, shape = "groups", "group", iam.IamGroupChangeSerializer
     model, route = IamGroup, "iam/groups"
+
+    @classmethod
+    def names(cls, tenant: str) -> Iterable[str]:
+        return IamGroup.objects.filter(tenant__name=tenant, mapping=None).values_list(
+            "name", flat=True
+        )
 
 
 class Role(_Entity):

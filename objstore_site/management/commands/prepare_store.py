@@ -115,12 +115,18 @@ class Command(StoreCommand):
             minio_brokers.register(current.cluster.tenant, ACTOR)
             minio_webhooks.register(current.cluster.tenant, ACTOR)
         first_credentials.complete(current, known, access_key, secret_key)
+        record = current.home / "minio-identity-sources"
+        if current.cluster.minio_identity or record.exists():
+            minio_identity = import_module("objstore_site.preparation.minio_identity")
+            _warn(home, minio_identity.register(record, current.cluster.tenant, ACTOR))
         self.stdout.write(f"The access key and the admin's password are in {home.credentials}.")
 
 
 def _warn_of_unused(current: Config, responsible: str) -> None:
     """Name what was given to a host that registers neither the root key nor event targets."""
     lines = []
+    if current.cluster.minio_identity:
+        lines.append(f"MINIO_IDENTITY_* has no effect here; only {responsible} applies it.")
     if current.cluster.access_key:
         lines.append(f"The given root key has no effect here; only {responsible} sets it.")
     if current.cluster.minio_webhooks:

@@ -94,6 +94,7 @@ def test_the_directory_seals_again_what_it_copies_from_another_cell():
     assert {table.name: table.sealed_for for table in tables.ALL if table.sealed_for} == {
         "access_key": "access-key:{id}",
         "iam_session": "access-key:session:{id}",
+        "identity_source": "identity-source:{id}",
         "namespace_failover": "namespace-leases:{id}",
         "second_factor": "second-factor:{user_id}",
         "temp_url_key": "temp-url-key:{id}",

@@ -1,9 +1,7 @@
 """Importing identities from the file of `mc admin cluster iam export`."""
 
 import base64
-import io
 import json
-import zipfile
 from types import SimpleNamespace
 
 import pytest
@@ -17,23 +15,9 @@ from objstore_core.tenants.models import AccessKey, AccountUser, Audit
 from objstore_features.importing import iam_export, identity_sources
 from objstore_features.namespace import importing, membership
 from objstore_features.replication.models import Import, ImportedIdentity, Remote
+from tests.support.iam_exports import EMPTY, FILES, archive, policy
 
 SECRET = "a-secret-of-minio"
-FILES = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings")
-EMPTY = {name: {} for name in FILES}
-
-
-def policy(effect="Allow", action="s3:*", **more):
-    statement = {"Effect": effect, "Action": [action], "Resource": ["arn:aws:s3:::*"], **more}
-    return {"Version": "2012-10-17", "Statement": [statement]}
-
-
-def archive(files):
-    buffer = io.BytesIO()
-    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as written:
-        for name, content in files.items():
-            written.writestr(f"iam-assets/{name}.json", json.dumps(content))
-    return buffer.getvalue()
 
 
 class Source:

@@ -34,10 +34,14 @@ async def serve(call: Call, store: Store) -> Reply:
     if route.encrypted in ("request", "both"):
         body = await minio_payload.decrypt_async(body, caller.secret)
     keys = connection_keys(call.peer, call.secure, call.headers)
+    host, prepared = call.headers.get("host", ""), None
+    if route.prepare is not None:
+        asking = await store.ask(Actor.of_caller, caller, keys)
+        prepared = await route.prepare(store, Request(asking, query, body, host))
 
     def run(current: Caller) -> Any:
         actor = Actor.of_caller(current, keys)
-        return route.handler(Request(actor, query, body, call.headers.get("host", "")))
+        return route.handler(Request(actor, query, body, host, prepared))
 
     if call.method == "GET":
         result = await store.ask(run, caller)
@@ -61,6 +65,8 @@ def error_reply(call: Call, error: StoreError) -> Reply:
 @transaction.atomic
 def _change(route: Route, caller: Caller, run: Callable[[Caller], Any]) -> Any:
     """The caller is read again, since its permissions may have been revoked while it waited."""
+    if route.lock is not None:
+        route.lock()
     if not route.is_for_bucket:
         lock_tenant(caller.tenant_id)
     return run(usable(load_caller(caller.key_id)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from importlib import import_module
 
 from objstore_api.s3.minio.admin import policies, service_accounts, usage, users
 from objstore_api.s3.minio.admin.wire import Route
@@ -21,7 +22,7 @@ _INSTEAD = {
     r"/site-replication/|/replication/": "`objstore replication`",
     r"-remote-target": "`objstore remote`",
     r"/tier": "`objstore tier`",
-    r"/idp-config/openid|/idp/openid": "`objstore oidc`",
+    r"/idp-config/|/idp/openid": "`objstore identity` and `objstore oidc`",
     r"/import-(iam|bucket-metadata)": "`objstore import`",
     r"/export-(iam|bucket-metadata)": "`objstore backup`",
     r"-job": "`objstore jobs`",
@@ -36,7 +37,10 @@ _INSTEAD = {
 def find(method: str, raw_path: bytes) -> Route | None:
     """The route of a request for the admin API, if it is served."""
     match = _PATH.fullmatch(raw_path.decode("latin-1"))
-    return ROUTES.get(f"{method} {match[1]}") if match else None
+    routes = ROUTES
+    if match and match[1].startswith("idp/ldap/"):  # loaded on first use
+        routes = import_module("objstore_api.s3.minio.admin.ldap").ROUTES
+    return routes.get(f"{method} {match[1]}") if match else None
 
 
 def refusal(raw_path: bytes) -> OperationNotImplemented:

@@ -61,9 +61,14 @@ def detach(request: Request) -> dict[str, Any]:
 
 
 def policy_entities(request: Request) -> dict[str, Any]:
-    """Without parameters, it lists the users and groups of every attached policy."""
-    found = policies.attachments(request.actor)
     users, groups, names = (request.query.all(name) for name in ("user", "group", "policy"))
+    return entities_of(policies.attachments(request.actor), users, groups, names)
+
+
+def entities_of(
+    found: policies.Attachments, users: list[str], groups: list[str], names: list[str]
+) -> dict[str, Any]:
+    """Without any name, it lists the users and groups of every attached policy."""
     if not (users or groups or names):
         names = [name for held in (*found.users.values(), *found.groups.values()) for name in held]
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from objstore_api.s3.minio.admin.wire import Fields, Request, Route, is_enabled
 from objstore_core.base.errors import EntityAlreadyExists, InvalidArgument
+from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.minio import service_accounts
 from objstore_core.tenants.minio.service_accounts import AccountInfo, Settings
 
@@ -23,9 +24,17 @@ _LIST_TYPES = {
 }
 
 
+def new_fields(request: Request) -> Fields:
+    return Fields(request.body, "targetUser", "accessKey", *_NEW)
+
+
 def add(request: Request) -> dict[str, Any]:
-    fields = Fields(request.body, "targetUser", "accessKey", *_NEW)
-    parent, access_key = fields.text("targetUser") or None, fields.text("accessKey") or None
+    return add_for(request, new_fields(request).text("targetUser") or None)
+
+
+def add_for(request: Request, parent: str | None) -> dict[str, Any]:
+    fields = new_fields(request)
+    access_key = fields.text("accessKey") or None
     settings = _settings(fields, _NEW)
     try:
         issued, _ = service_accounts.create(request.actor, parent, access_key, settings, exact=True)
@@ -67,15 +76,20 @@ def list_of_user(request: Request) -> dict[str, Any]:
 
 def list_in_bulk(request: Request) -> dict[str, Any]:
     actor, query = request.actor, request.query
-    if query.get("listType") not in _LIST_TYPES:
+    return keys_of(actor, query.all("users"), query.get("listType"), is_all=query.flag("all"))
+
+
+def keys_of(actor: Actor, users: list[str], list_type: str, *, is_all: bool) -> dict[str, Any]:
+    """By user name. Without `users` or `is_all`, it lists the caller's."""
+    if list_type not in _LIST_TYPES:
         raise InvalidArgument(f"The list type must be one of {', '.join(_LIST_TYPES)}.")
-    has_accounts, has_sessions = _LIST_TYPES[query.get("listType")]
-    if query.flag("all") and query.all("users"):
+    has_accounts, has_sessions = _LIST_TYPES[list_type]
+    if is_all and users:
         raise InvalidArgument("Either name users or ask for all of them.")
-    if query.flag("all"):
+    if is_all:
         found = service_accounts.listing_of_all(actor)
     else:
-        parents: list[str | None] = [*dict.fromkeys(query.all("users"))]
+        parents: list[str | None] = [*dict.fromkeys(users)]
         found = dict(service_accounts.listing(actor, parent) for parent in parents or [None])
     sessions = service_accounts.sessions_of(actor, list(found)) if has_sessions else {}
     listed = {

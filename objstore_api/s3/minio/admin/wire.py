@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, TypeVar
 from urllib.parse import parse_qs
 
 import orjson
 
+from objects.store import Store
 from objstore_api.s3.wire import Reply
 from objstore_core.base.errors import InvalidArgument, OperationNotImplemented, StoreError
 from objstore_core.tenants.iam.actors import Actor
@@ -117,6 +118,8 @@ class Request:
     query: Query
     body: bytes
     host: str
+    # What the route's `prepare` has returned.
+    prepared: Any = None
 
 
 @dataclass(frozen=True)
@@ -130,6 +133,10 @@ class Route:
     is_for_bucket: bool = False
     # Of a reply without a body. mc insists on the one that MinIO sends.
     empty_status: int = 200
+    # Asks an outside party, before the handler's transaction begins.
+    prepare: Callable[[Store, Request], Awaitable[Any]] | None = None
+    # Takes a lock that must precede the tenant's.
+    lock: Callable[[], None] | None = None
 
 
 def is_enabled(status: str) -> bool:

@@ -1,0 +1,1 @@
+"""Log-ins through LDAP and OpenID Connect, and the mapping of their groups to rights."""

@@ -1,0 +1,95 @@
+"""Directories and issuers, and their mappings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from rest_framework import serializers
+
+from objstore_api.rest.resources import identity_sources as rest
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.tenants.iam.external import IdentitySource
+from objstore_features.identity import mappings, sources
+from objstore_site.declarations.history import ACTOR
+from objstore_site.declarations.resource import Resource
+from objstore_site.declarations.source import Json
+
+_MAPPED = {"groups": "group", "users": "user"}
+
+
+class MappingEntry(rest.IdentityMappingChangeSerializer):
+    tenant = serializers.CharField(required=False)
+
+
+class SourceEntry(rest.IdentitySourceChangeSerializer):
+    kind = serializers.ChoiceField(IdentitySource.Kind.values)
+    groups = serializers.DictField(child=MappingEntry(), required=False, help_text="Mappings.")
+    users = serializers.DictField(child=MappingEntry(), required=False, help_text="Mappings.")
+
+
+class Source(Resource):
+    section, noun, shape, is_identity = "identity_sources", "identity source", SourceEntry, True
+
+    @classmethod
+    def names(cls, tenant: str) -> Iterable[str]:
+        return IdentitySource.objects.values_list("name", flat=True)
+
+    def parse(self, given: Any) -> None:
+        super().parse(given)
+        self._mapped = {section: self.wanted.pop(section, {}) for section in _MAPPED}
+
+    def parts(self) -> Iterator[Resource]:
+        for section, kind in _MAPPED.items():
+            for subject, wanted in self._mapped[section].items():
+                location = (*self.location, section, subject)
+                yield Mapping(
+                    self.context, "", subject, location, wanted, source=self.name, kind=kind
+                )
+
+    def read(self) -> Json | None:
+        row = IdentitySource.objects.filter(name=self.name).first()
+        if row is None:
+            return None
+        return {"kind": row.kind, "secret": sources.secret_of(row)} | sources.settings_of(row)
+
+    def write(self, current: Json | None) -> None:
+        changes = self.differing(current)
+        if current is None:
+            sources.create(ACTOR, self.name, **changes)
+            return
+        if "kind" in changes:
+            raise InvalidArgument(f"It is an {current['kind']} source.", field="kind")
+        if changes.get("enabled"):
+            self.withhold(changes, "enabled", "The source stays disabled.")
+        sources.update(ACTOR, self.name, **changes)
+
+    def export(self) -> Json:
+        entry = {name: value for name, value in (self.read() or {}).items() if name != "secret"}
+        for mapping in mappings.listing().filter(source__name=self.name):
+            entry.setdefault(f"{mapping.kind}s", {})[mapping.subject] = _fields(mapping)
+        return entry
+
+
+@dataclass(kw_only=True)
+class Mapping(Resource):
+    is_identity = True
+    source: str
+    kind: str
+
+    @property
+    def label(self) -> str:
+        return f"mapping {self.source}/{self.kind} {self.name}"
+
+    def read(self) -> Json | None:
+        mapping = mappings.lookup(sources.find(self.source), self.kind, self.name)
+        return None if mapping is None else _fields(mapping)
+
+    def write(self, current: Json | None) -> None:
+        mappings.put(ACTOR, sources.find(self.source), self.kind, self.name, **self.wanted)
+
+
+def _fields(mapping: Any) -> Json:
+    shown = mappings.describe(mapping)
+    return {name: shown[name] for name in ("tenant", "policies", "role")}

@@ -1,0 +1,161 @@
+"""Groups and policy claims of an OIDC source, and the settings of sources."""
+
+import json
+from base64 import b32decode
+from datetime import timedelta
+
+import pytest
+import requests
+from django.contrib.auth.models import User
+from django.core.management import CommandError
+from django.db.models import F
+from django.test import Client
+from django_otp.oath import totp
+
+from objstore_core.tenants import second_factor
+from objstore_core.tenants.iam import oidc
+from objstore_core.tenants.iam.external import ExternalAccount
+from tests.support import issuer as issuers
+from tests.support.commands import run_json
+from tests.support.in_process.company_logins import exchange, new_key, remove_sources, role_of
+
+SOURCE = "identity-sources/sso"
+
+
+@pytest.fixture(autouse=True)
+def no_sources(site):
+    remove_sources()
+
+
+@pytest.fixture
+def issuer(api, monkeypatch):
+    monkeypatch.setattr(oidc, "_issuers", {})
+    with issuers.running_issuer() as running:
+        settings = ("--issuer", running.url, "--client-id", "app", "--tenant", api.tenant.name)
+        run_json("identity", "add", "sso", "--kind", "oidc", *settings)
+        run_json("identity", "map", "sso", "--group", "/data", "--policy", "readwrite")
+        yield running
+
+
+@pytest.fixture
+def log_in(site, issuer):
+    def with_token(token=None, **claims):
+        token = token or issuer.token(**{"groups": ["/data"], **claims})
+        return exchange(site, Action="AssumeRoleWithWebIdentity", WebIdentityToken=token)
+
+    return with_token
+
+
+def test_a_mapped_group_gets_in_with_a_token_for_this_client(log_in, issuer, bucket):
+    assert "answers" in run_json("identity", "test", "sso")["message"]
+    assert log_in(groups=["/Data", "readwrite"]) == "AccessDenied"
+    assert log_in().listing(bucket) == log_in(aud="account", azp="app").listing(bucket) == "OK"
+    for claims in (
+        {"aud": "another"},
+        {"iss": "https://another.test"},
+        {"key": issuers.new_key("first")},
+        {"groups": ["/data", 7]},
+        {"_claim_names": {"groups": "elsewhere"}},
+    ):
+        assert log_in(**claims) == "InvalidIdentityToken", claims
+
+
+def test_a_claim_grants_only_the_policies_that_are_allowed(log_in, operator, bucket):
+    claims = {"groups": [], "policy": "writeonly, readwrite"}
+    assert log_in(**claims) == "AccessDenied"
+    operator.patch(SOURCE, {"allowed_policies": ["*"]}, expect=200)
+    session = log_in(**claims)
+    assert session.listing(bucket) == "OK"
+
+    operator.patch(SOURCE, {"allowed_policies": ["write*"]}, expect=200)
+
+    assert session.listing(bucket) == "AccessDenied"
+    session.s3.put_object(Bucket=bucket, Key="k")
+
+
+def test_an_older_token_does_not_bring_a_group_back(log_in, api, issuer, bucket):
+    old = issuer.token(groups="/data", preferred_username="root")
+    session, key = log_in(old), new_key(api, "root@sso")
+
+    assert log_in(groups=None) == "AccessDenied"
+    assert log_in(old) == "ExpiredTokenException"
+    assert (session.listing(bucket), key.listing(bucket)) == ("InvalidToken", "AccountProblem")
+
+
+def test_keys_are_suspended_when_the_issuer_has_not_confirmed_their_owner(log_in, api, bucket):
+    log_in()
+    key = new_key(api, "person-1@sso")
+    for days, expected in ((29, "OK"), (2, "AccountProblem")):
+        ExternalAccount.objects.update(as_of=F("as_of") - timedelta(days=days))
+        run_json("identity", "sync", "sso")
+        assert key.listing(bucket) == expected
+    log_in()
+    assert key.listing(bucket) == "OK"
+    run_json("identity", "remove", "sso")
+    assert key.listing(bucket) == "InvalidAccessKeyId"
+
+
+def test_the_console_takes_nested_claims_from_userinfo_and_asks_for_a_second_factor(issuer):
+    def sign_on():
+        browser = Client()
+        assert "Log in with sso" in browser.get("/ui/login/").text
+        there = browser.get("/ui/login/oidc/source/sso/")["Location"]
+        browser.get(requests.get(there, allow_redirects=False, timeout=60).headers["Location"])
+        return browser
+
+    issuer.userinfo = {"access": {"roles": ["/data"]}}
+    assert role_of(sign_on()) is None
+    run_json("identity", "set", "sso", "--userinfo", "--groups-claim", "access.roles")
+    assert role_of(sign_on()) == "tenant_user"
+
+    login = User.objects.get(username="sso:person-1")
+    sealed = second_factor.new_key(login)
+    code = f"{totp(b32decode(second_factor.setup_key(login, sealed))):06}"
+    _, recovery_codes = second_factor.enable(login, sealed, code, "test")
+    browser = sign_on()
+    assert role_of(browser) is None
+    browser.post("/ui/login/oidc/code/", {"code": recovery_codes[0]})
+    assert role_of(browser) == "tenant_user"
+    run_json("identity", "set", "sso", "--no-enabled")
+    assert role_of(browser) is None
+
+
+def test_an_export_restores_a_source_but_does_not_enable_it_again(log_in, api, tmp_path, bucket):
+    log_in()
+    exported, file = run_json("export"), tmp_path / "store.json"
+    assert not {"users", "groups"} & exported["tenants"][api.tenant.name].keys()
+    file.write_text(json.dumps({"identity_sources": exported["identity_sources"]}))
+    run_json("identity", "remove", "sso")
+
+    assert [len(run_json("apply", str(file))["changes"]) for _ in range(2)] == [2, 0]
+    assert log_in().listing(bucket) == "OK"
+    run_json("identity", "set", "sso", "--no-enabled")
+    with pytest.raises(CommandError, match="skipped"):
+        run_json("apply", str(file))
+    assert not run_json("identity", "show", "sso")["enabled"]
+
+
+def test_bad_settings_change_nothing(operator):
+    good = {
+        "name": "corp",
+        "kind": "ldap",
+        "servers": ["ldaps://ldap.invalid"],
+        "bind_dn": "cn=a",
+        "secret": "secret",
+        "user_bases": ["dc=org"],
+    }
+    for bad in (
+        {"servers": ["ldap://ldap.invalid"]},
+        {"servers": ["ldaps://ldap.invalid:port"]},
+        {"secret": ""},
+        {"user_bases": ["people"]},
+        {"user_filter": "(uid=admin)"},
+        {"user_filter": "(&(uid=%s)"},
+        {"group_filter": "(objectClass=group)"},
+        {"ca_certificates": "/etc/ssl/ca.pem"},
+        {"client_id": "app"},
+        {"name": "a:b"},
+    ):
+        operator.post("identity-sources", good | bad, expect=400)
+    operator.post("identity-sources", good, expect=201)
+    operator.post("identity-sources", good | {"name": "second"}, expect=409)

@@ -1,0 +1,47 @@
+"""People log in at any cell, and the directory cell's synchronization reaches all."""
+
+import pytest
+import requests
+from minio.credentials import LdapIdentityProvider
+
+from tests.support.cells import error_code
+from tests.support.issuer import running_issuer
+from tests.support.slapd import PASSWORD, running_slapd
+
+pytestmark = pytest.mark.cluster
+
+
+def test_a_person_who_leaves_a_group_loses_its_access_in_every_cell(east, west, tmp_path):
+    with running_slapd(tmp_path) as slapd:
+        west.rest("POST", "identity-sources", json=slapd.settings | {"name": "corp"})
+        west.store.manage("identity", "map", "corp", "--group", slapd.data, "--policy", "readwrite")
+        assert LdapIdentityProvider(west.endpoint, "analyst", PASSWORD).retrieve().session_token
+        key = west.rest("POST", "access-keys", json={"user": "analyst"}).json()
+        clients = {
+            cell.bucket(): cell.client(key["access_key"], key["secret_key"])
+            for cell in (east, west)
+        }
+        for bucket, s3 in clients.items():
+            s3.put_object(Bucket=bucket, Key="k")
+
+        slapd.set_members(slapd.data)
+        west.rest("POST", "identity-sources/corp/sync", json={})
+
+        for bucket, s3 in clients.items():
+            assert error_code(s3.get_object, Bucket=bucket, Key="k") == "AccountProblem"
+        west.rest("DELETE", "identity-sources/corp")
+        assert west.get("identity-accounts")["results"] == []
+
+
+def test_a_first_single_sign_on_works_away_from_the_directory(west):
+    with running_issuer() as issuer, requests.Session() as browser:
+        source = {"name": "sso", "kind": "oidc", "issuer": issuer.url, "client_id": "app"}
+        west.rest("POST", "identity-sources", json=source)
+        west.rest("POST", "identity-mappings", json={"source": "sso", "subject": "staff"})
+        issuer.claims = {"groups": ["staff"]}
+
+        me = browser.get(f"{west.console}/ui/login/oidc/source/sso/?next=/api/v1/me")
+
+        assert me.url == f"{west.console}/api/v1/me", me.text
+        assert me.json()["role"] == "tenant_user"
+        west.rest("DELETE", "identity-sources/sso")
