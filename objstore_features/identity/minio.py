@@ -33,6 +33,12 @@ def authorize(actor: Actor, action: str) -> IdentitySource:
     return directory_of(actor.tenant)
 
 
+def require_mappable(actor: Actor, source: IdentitySource, person: Person) -> None:
+    """A user mapping would take a person from another tenant, also before their first log-in."""
+    if accounts.preview(source, person).tenant_id not in (None, actor.tenant.id):
+        raise AccessDenied(f"{person.subject} belongs to another tenant.")
+
+
 def associate(
     actor: Actor, kind: str, subject: str, wanted: Sequence[str], *, is_attach: bool
 ) -> list[str]:

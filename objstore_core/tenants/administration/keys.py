@@ -12,7 +12,7 @@ from django.db import transaction
 from objstore_core.base import clock
 from objstore_core.tenants import credentials, tokens
 from objstore_core.tenants.administration import denials
-from objstore_core.tenants.models import AccessKey, ApiToken, Role
+from objstore_core.tenants.models import AccessKey, AccountUser, ApiToken, Role
 from objstore_core.tenants.roles import Identity
 from objstore_core.tenants.values import Issued
 
@@ -28,7 +28,7 @@ def create_key(
 ) -> Issued:
     """A new key. Its id and its secret are generated unless they are given."""
     by.require(Role.TENANT_USER)
-    owner = by.find_user(tenant, user)
+    owner = _owner(by, tenant, user)
     denials.require_new_credential(by, owner)
     tokens.check_expiry(expires_at)
     return credentials.issue_key(
@@ -81,7 +81,7 @@ def create_token(
 ) -> tuple[ApiToken, str]:
     # This demands the scope admin on all buckets, so no new token can have more.
     by.require(role)
-    owner = by.find_user(tenant, user)
+    owner = _owner(by, tenant, user)
     denials.require_new_credential(by, owner)
     return tokens.issue(
         owner,
@@ -99,6 +99,14 @@ def revoke_token(by: Identity, token_id: UUID) -> None:
     token = by.tokens().get(pk=token_id)
     denials.require(by, token.user, "DeleteAccessKey")
     tokens.revoke(token, by.actor)
+
+
+def _owner(by: Identity, tenant: str | None, user: str | None) -> AccountUser:
+    """An operator acts as root, but root's credentials would outlast a departure from a source."""
+    found, own = by.find_user(tenant, user), by.user
+    if own and not user and own.tenant_id == found.tenant_id and hasattr(own, "external"):
+        return own
+    return found
 
 
 def _key(by: Identity, key_id: str, operation: str) -> AccessKey:

@@ -9,13 +9,13 @@ from django.contrib.auth.models import User
 from django.test import Client
 
 from objstore_core.base.config import config, override
-from objstore_core.base.errors import ValidationError
+from objstore_core.base.errors import AccessDenied, ValidationError
 from objstore_core.base.names import random_hex
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.iam.external import ExternalAccount
 from objstore_core.tenants.minio import users
-from objstore_core.tenants.models import Audit, ConsoleAccount
-from objstore_features.identity import directory
+from objstore_core.tenants.models import AccessKey, Audit, ConsoleAccount
+from objstore_features.identity import directory, minio, sources
 from objstore_features.importing import iam_export, identity_sources
 from objstore_features.replication.models import Import, Remote
 from objstore_site.preparation import minio_identity
@@ -240,6 +240,31 @@ def test_a_departure_revokes_everything_for_good(corp, api, slapd, bucket, how):
     assert key.listing(bucket) == ("InvalidAccessKeyId" if how == "disabled" else "AccountProblem")
     assert session.listing(bucket) == "InvalidToken"
     assert role_of(browser) is None
+
+
+def test_an_operators_credentials_are_their_own_and_end_with_them(corp, slapd):
+    corp.operator.patch(corp.mapping, {"role": "operator"}, expect=200)
+    browser, wanted = browser_of(), {"name": "t", "role": "operator", "scopes": ["admin"]}
+    token = browser.post("/api/v1/tokens", wanted, "application/json").json()
+    key = browser.post("/api/v1/access-keys", {}, "application/json").json()
+    script = Client(headers={"Authorization": f"Bearer {token['token']}"})
+    assert role_of(script) == "operator"
+
+    slapd.admin.delete(slapd.analyst)
+    corp.sync()
+
+    assert role_of(script) is None
+    assert not AccessKey.objects.get(pk=key["access_key"]).enabled
+
+
+def test_a_tenants_admin_cannot_take_a_person_who_is_mapped_elsewhere(corp, api, other, slapd):
+    corp.map(slapd.group("others", slapd.guest), "readwrite", tenant=other.tenant.name)
+    source, admin = sources.find("corp"), Actor(api.tenant, "test")
+    ours, theirs = directory.ask(source, lambda one: (one.by_name("analyst"), one.by_name("guest")))
+
+    minio.require_mappable(admin, source, ours)
+    with pytest.raises(AccessDenied, match="another tenant"):
+        minio.require_mappable(admin, source, theirs)
 
 
 def test_a_renamed_person_keeps_their_keys(corp, slapd, bucket):

@@ -30,6 +30,8 @@ async def _find_holder(store: Store, request: Request, *, is_attach: bool) -> tu
     if "=" in user and not is_attach:
         return "user", dn.normalize(user)
     if person := await directory.ask_async(source, lambda one: one.by_name_or_dn(user)):
+        if is_attach:
+            await store.ask(minio.require_mappable, request.actor, source, person)
         return "user", person.subject
     raise names.missing("user", user)
 
