@@ -38,7 +38,8 @@ class NatsPublisher:
             self._run(batch.remaining_s(), self._connect())
         except NoServersError as error:
             raise self._error or error from None
-        self._error = None
+        # The client keeps the error of a server that it tried before this one.
+        self._error = self._client._err = None
 
     def publish(self, batch: Batch) -> None:
         try:
@@ -101,6 +102,8 @@ class NatsPublisher:
         if self._destination.jetstream:
             await self._collect_acknowledgements(batch, pending)
             return
+        # The client writes its ping ahead of the messages in its buffer, so only a second counts.
+        await self._client.flush()
         await self._client.flush()
         # A server reports a denied subject before it answers the flush.
         if self._client.last_error or not self._client.is_connected:

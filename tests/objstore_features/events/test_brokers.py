@@ -253,7 +253,8 @@ def test_amqp_creates_a_missing_exchange_and_logs_in_by_certificate(broker, targ
 
 
 @on("nats")
-def test_core_nats_waits_for_a_flush_and_tries_each_server(broker, target):
+def test_core_nats_waits_for_a_flush_and_tries_each_server(broker, target, monkeypatch):
+    monkeypatch.setattr("nats.aio.client.shuffle", list.reverse)
     target.change(jetstream=False, url=f"{broker.url},127.0.0.1:{broker.other_ports[0]}")
     target.queue("a1")
     assert target.deliver() == 0
@@ -262,6 +263,23 @@ def test_core_nats_waits_for_a_flush_and_tries_each_server(broker, target):
         assert target.deliver(timeout_s=0.3) == 1
     assert target.deliver() == 0
     target.expect("a1", "a2")
+
+
+@on("nats")
+def test_core_nats_needs_the_answer_to_a_ping_that_follows_the_events(target):
+    def reads_no_event(client):
+        client.sendall(b'INFO {"max_payload": 8000}\r\n')
+        with client.makefile("rb") as lines:
+            for line in lines:
+                if line.startswith(b"PUB"):
+                    lines.read()
+                elif line.startswith(b"PING"):
+                    client.sendall(b"PONG\r\n")
+
+    with serving(reads_no_event) as port:
+        target.change(jetstream=False, url=f"nats://127.0.0.1:{port}")
+        target.queue("a1")
+        assert target.deliver(timeout_s=1) == 1
 
 
 def nkey(prefix, raw):
