@@ -13,7 +13,15 @@ def parse_notifications(body: bytes) -> Notifications:
     if node.child("EventBridgeConfiguration") is not None:
         raise OperationNotImplemented("EventBridge is not implemented; use an event target.")
     node.only("QueueConfiguration", "TopicConfiguration", "CloudFunctionConfiguration")
-    return Notifications([_parsed_rule(rule) for rule in node.children])
+    rules, seen = [], set()
+    for child in node.children:
+        rule = _parsed_rule(child)
+        effect = rule.arn, frozenset(rule.events), rule.prefix, rule.suffix
+        # `mc event add` appends its rule each time, and leaves it to the server to notice.
+        if child.value("Id") or effect not in seen:
+            rules.append(rule)
+        seen.add(effect)
+    return Notifications(rules)
 
 
 def _parsed_rule(node: Node) -> NotificationRule:
@@ -44,8 +52,10 @@ def notifications_result(notifications: Notifications | None) -> bytes:
 def _printed_rule(rule: NotificationRule) -> str:
     inside = element("Id", rule.id) + element(rule.element, rule.public_arn)
     inside += "".join(element("Event", event) for event in rule.events)
+    # S3 capitalizes a filter's name, but `mc event rm` finds its rule only by the lower-case one.
+    spell = str.lower if rule.arn.startswith("arn:minio:") else str.title
     if filters := "".join(
-        f"<FilterRule>{element('Name', name.title())}{element('Value', value)}</FilterRule>"
+        f"<FilterRule>{element('Name', spell(name))}{element('Value', value)}</FilterRule>"
         for name in _FILTERS
         if (value := getattr(rule, name))
     ):

@@ -169,7 +169,12 @@ def test_a_rule_from_mc_sends_minios_messages(store, mc, s3, bucket):
     with webhook() as hook:
         options = ["--url", hook.url, "--format", "minio", "--token", "t0ken"]
         store.manage("events", "add", bucket, *options)
-        mc.run("event", "add", f"ours/{bucket}", f"arn:minio:sqs::{bucket}:webhook")
+        for _ in range(2):
+            mc.run("event", "add", "-p", f"ours/{bucket}", f"arn:minio:sqs::{bucket}:webhook")
+        filtered = [f"arn:minio:sqs::{bucket}:webhook", "--event=put", "--prefix=a/", "--suffix=.b"]
+        for verb in ("add", "rm"):
+            mc.run("event", verb, f"ours/{bucket}", *filtered)
+        assert len(mc.json("event", "ls", f"ours/{bucket}")) == 1
         s3.put_object(Bucket=bucket, Key="d/a b", Body=b"abc", ContentType="a/b")
         s3.get_object(Bucket=bucket, Key="d/a b")
         s3.put_object_tagging(
