@@ -56,6 +56,8 @@ class Source(Resource):
 
     def write(self, current: Json | None) -> None:
         changes = self.differing(current)
+        for name in ("user_bases", "group_bases"):
+            _refuse_split_dn(name, changes.get(name, []))
         if current is None:
             sources.create(ACTOR, self.name, **changes)
             return
@@ -88,6 +90,13 @@ class Mapping(Resource):
 
     def write(self, current: Json | None) -> None:
         mappings.put(ACTOR, sources.find(self.source), self.kind, self.name, **self.wanted)
+
+
+def _refuse_split_dn(field: str, bases: list[str]) -> None:
+    """YAML reads `[ou=people,dc=org]` as two items, and each is a valid DN."""
+    pieces = [one.lower() for one in bases if "," not in one]
+    if len(pieces) > 1 and any(one.startswith(("ou=", "cn=", "dc=")) for one in pieces):
+        raise InvalidArgument("A DN was split at its commas. Put it in quotes.", field=field)
 
 
 def _fields(mapping: Any) -> Json:

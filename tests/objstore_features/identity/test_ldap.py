@@ -6,6 +6,7 @@ import signal
 
 import pytest
 from django.contrib.auth.models import User
+from django.core.management.base import CommandError
 from django.test import Client
 
 from objstore_core.base.config import config, override
@@ -350,6 +351,13 @@ def test_the_dashboard_adds_maps_and_tests_a_directory(api, slapd):
     browser_of()
     for page, text in (("sources", slapd.url), ("mappings", slapd.data), ("people", slapd.analyst)):
         assert text in admin.get(f"/ui/access/{page}/").text
+
+
+def test_a_file_with_an_unquoted_dn_in_a_list_is_refused(corp, tmp_path):
+    file = tmp_path / "store.yaml"
+    file.write_text(f"identity_sources:\n  corp: {{kind: ldap, user_bases: [{PEOPLE}]}}")
+    with pytest.raises(CommandError, match="in quotes"):
+        run("apply", str(file))
 
 
 def test_a_source_follows_minios_variables(api, slapd, tmp_path, monkeypatch):
