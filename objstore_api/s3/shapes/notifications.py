@@ -13,7 +13,8 @@ def parse_notifications(body: bytes) -> Notifications:
     if node.child("EventBridgeConfiguration") is not None:
         raise OperationNotImplemented("EventBridge is not implemented; use an event target.")
     node.only("QueueConfiguration", "TopicConfiguration", "CloudFunctionConfiguration")
-    rules, seen = [], set()
+    rules: list[NotificationRule] = []
+    seen: set[tuple[object, ...]] = set()
     for child in node.children:
         rule = _parsed_rule(child)
         effect = rule.arn, frozenset(rule.events), rule.prefix, rule.suffix
