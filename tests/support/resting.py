@@ -50,7 +50,7 @@ class Resting:
         await once(self._signer, "PUT", f"/{bucket}")
         await asyncio.to_thread(
             self.sql,
-            "UPDATE bucket SET storage_policy = %s WHERE name = %s",
+            "UPDATE bucket SET storage_policy = %s, follows_default = false WHERE name = %s",
             storage_policy,
             bucket,
         )
