@@ -197,8 +197,11 @@ class IdentityImporter:
         if not is_own and ldap_identities.has_exactly(actor, name, attached):
             self._carried[MAPPING].add(name)
             return True
+        refusal = ldap_identities.refusal(actor, name)
 
         def put() -> None:
+            if refusal:
+                raise refusal
             self._attach(IamGroup, ldap_identities.ensure(actor, name), attached)
 
         return self._apply(

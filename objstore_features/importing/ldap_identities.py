@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from objstore_core.base.errors import NoSuchEntity
+from objstore_core.base.errors import NoSuchEntity, StoreError
 from objstore_core.tenants.iam import permissions
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.iam.external import IdentityMapping
@@ -29,6 +29,21 @@ def has_exactly(actor: Actor, name: str, policies: Sequence[str]) -> bool:
     if mapping is None or mapping.group.tenant_id != actor.tenant.id:
         return False
     return names.of_policies(mapping.group) == sorted(policies)
+
+
+def refusal(actor: Actor, name: str) -> StoreError | None:
+    """Why a new user mapping may not be made: it could take a person from another tenant."""
+    kind, _, subject = name.partition(" ")
+    others = IdentityMapping.objects.filter(source__kind="ldap").exclude(group__tenant=actor.tenant)
+    if kind != "user" or find(name) or not others.exists():
+        return None
+    try:
+        source = minio.directory_of(actor.tenant)
+        if person := directory.ask(source, lambda one: one.by_dn(subject)):
+            minio.require_mappable(actor, source, person)
+    except StoreError as error:
+        return error
+    return None
 
 
 def ensure(actor: Actor, name: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -39,6 +40,11 @@ class Source(Resource):
     def parse(self, given: Any) -> None:
         super().parse(given)
         self._mapped = {section: self.wanted.pop(section, {}) for section in _MAPPED}
+        draft = IdentitySource(kind=self.wanted["kind"])
+        for section, entries in self._mapped.items():
+            counts = Counter(mappings.normalize(draft, subject) for subject in entries)
+            for subject in (one for one in counts if counts[one] > 1):
+                raise InvalidArgument(f"{subject} is declared twice.", field=section)
 
     def parts(self) -> Iterator[Resource]:
         for section, kind in _MAPPED.items():

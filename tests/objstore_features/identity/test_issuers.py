@@ -159,3 +159,11 @@ def test_bad_settings_change_nothing(operator):
         operator.post("identity-sources", good | bad, expect=400)
     operator.post("identity-sources", good, expect=201)
     operator.post("identity-sources", good | {"name": "second"}, expect=409)
+
+
+def test_a_file_cannot_map_two_spellings_of_one_dn(tmp_path):
+    source = {"kind": "ldap", "groups": {"cn=a,dc=org": {}, "CN=A, DC=org": {}}}
+    (tmp_path / "store.json").write_text(json.dumps({"identity_sources": {"corp": source}}))
+
+    with pytest.raises(CommandError, match="declared twice"):
+        run_json("apply", str(tmp_path / "store.json"))

@@ -411,3 +411,16 @@ def test_the_manuals_example(api, slapd, tmp_path, monkeypatch):
         printed = [run(*shlex.split(line)[1:]) for line in lines]
 
     assert ends_with(printed[-1], example.output)
+
+
+def test_an_import_takes_nobody_from_another_tenant(corp, api, other, slapd):
+    corp.map(slapd.group("theirs", slapd.guest), "readonly", tenant=other.tenant.name)
+    remote = Remote.objects.create(name=random_hex(12), secret=b"", is_objstore=False)
+    run = Import.objects.create(remote=remote, tenant=api.tenant, buckets=[], mode="copy")
+    held = {person: {"policy": "all"} for person in (slapd.guest, slapd.analyst)}
+    files = EMPTY | {"policies": {"all": policy()}, "stsuser_mappings": held}
+
+    identity_sources.choose(run, iam_export.parse(archive(files)))
+
+    assert run.identities["counts"]["ldap_mappings"] == 1
+    assert corp.log_in("guest").sts.get_caller_identity()["Account"] == other.tenant.account_id
