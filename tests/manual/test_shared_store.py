@@ -67,7 +67,7 @@ def test_the_brokers_example_reaches_kafka(terminal):
     with running_broker("kafka") as kafka:
         terminal.replacements["kafka://kafka.example.org:9092"] = kafka.target("uploads")["url"]
         terminal.run(*examples("brokers.md"))
-        wait_for(lambda: b"scans/a.txt" in [one.key() for one in kafka.records("uploads")], "it")
+        wait_for(lambda: b"parcels/a.txt" in [one.key() for one in kafka.records("uploads")], "it")
 
 
 def test_the_import_example_copies_a_bucket_of_minio(terminal):
