@@ -38,6 +38,9 @@ def register(record: Path, tenant: str, actor: str) -> list[str]:
                     sources.create(actor, name, kind, tenant=tenant, **settings, **allowed)
             for source in gone:
                 sources.update(actor, source.name, enabled=False)
+            # Before the commit, or a crash could leave a source that outlasts its variables.
+            if added := [name for name in wanted if name not in before]:
+                replace_durably(record, "\n".join([*before, *added]))
     except StoreError as error:
         raise CommandError(f"MINIO_IDENTITY_*: {error.message}") from None
     # A leading minus marks a source that was disabled here.
