@@ -4,6 +4,8 @@ import pytest
 import requests
 from minio.credentials import LdapIdentityProvider
 
+from objstore_core.base.errors import InvalidRequest
+from objstore_features.namespace.directory import cells
 from tests.support.cells import error_code
 from tests.support.issuer import running_issuer
 from tests.support.slapd import PASSWORD, running_slapd
@@ -45,3 +47,15 @@ def test_a_first_single_sign_on_works_away_from_the_directory(west):
         assert me.url == f"{west.console}/api/v1/me", me.text
         assert me.json()["role"] == "tenant_user"
         west.rest("DELETE", "identity-sources/sso")
+
+
+def test_a_store_of_an_earlier_release_cannot_join_once_there_is_a_source(east):
+    source = {"name": "sso", "kind": "oidc", "issuer": "https://127.0.0.1:1", "client_id": "app"}
+    east.rest("POST", "identity-sources", json=source)
+    token = east.store.manage("namespace", "token").strip()
+    as_0_3_describes_itself = {"name": "old", "region": "old", "addresses": ["127.0.0.1:1"]}
+
+    with pytest.raises(InvalidRequest, match="Upgrade this store first"):
+        cells._present(token, as_0_3_describes_itself)
+
+    east.rest("DELETE", "identity-sources/sso")
