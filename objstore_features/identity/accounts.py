@@ -16,7 +16,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.tenants.iam import principals
 from objstore_core.tenants.iam.actors import lock_tenant
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
-from objstore_features.identity import dn, grants, local_rows
+from objstore_features.identity import dn, grants, local_rows, renames
 from objstore_features.identity.grants import Grant
 from objstore_features.identity.people import Person
 
@@ -77,6 +77,7 @@ def update(account: ExternalAccount, person: Person, *, force: bool = False) -> 
     if is_oidc and has_other_rights:
         # Credentials from a narrow token must not gain the rights of a wider one.
         local_rows.end_sessions(account)
+    renames.note_person(account.source, person)
     before = _values(account)
     _copy(person, account)
     if account.state == State.DEPARTED:
@@ -142,6 +143,7 @@ def _create(source: IdentitySource, person: Person) -> ExternalAccount | None:
     grant = preview(source, person)
     if grant.tenant_id is None:
         return None
+    renames.note_person(source, person)
     # Two histories of the database that both saw this first log-in then agree on the ids.
     account_id = uuid5(source.id, person.external_id)
     while ExternalAccount.objects.filter(pk=account_id).exists():
@@ -178,6 +180,7 @@ def _obstacle(account: ExternalAccount) -> str | None:
 def _copy(person: Person, account: ExternalAccount) -> None:
     account.external_id, account.subject = person.external_id, person.subject
     account.name, account.groups = person.name, list(person.groups)
+    account.group_ids = sorted(person.group_ids)
     account.claimed_policies = list(person.claimed_policies)
 
 

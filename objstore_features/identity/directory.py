@@ -104,6 +104,11 @@ class Directory:
             self._connection.read(name, filters.any_group(self.options.group_filter))
         )
 
+    def id_at(self, name: str) -> str:
+        """The id of the entry with this DN. Empty if there is none, or ids are not used."""
+        found = self._connection.read(name, filters.ANY_ENTRY, _ID_ATTRIBUTES)
+        return self._id_of(found[0]) if found else ""
+
     def shows_users(self, base: str) -> bool:
         """Whether anybody is found there. If not, the absence of a person means nothing."""
         return bool(self._connection.search(base, self._any_user, first=1))
@@ -134,17 +139,13 @@ class Directory:
         entry, now = entries[0], clock.now()
         name, subject = self._name_of(entry), dn.normalize(entry.dn)
         groups = self._groups(name, entry.dn)
-        ids = [
-            f"{attribute}:{entry.attributes[attribute][0].hex()}"
-            for attribute in _ID_ATTRIBUTES
-            if attribute in entry.attributes and not self.options.identify_by_dn
-        ]
         return Person(
-            external_id=ids[0] if ids else subject,
+            external_id=self._id_of(entry) or subject,
             subject=subject,
             name=name.lower(),
             as_of=now,
             groups=tuple(sorted(groups)),
+            group_ids={entry_id: group for group, entry_id in groups.items() if entry_id},
             is_disabled=_is_disabled(entry),
             bind_name=entry.dn,
             empty_bases=tuple(
@@ -153,6 +154,12 @@ class Directory:
                 if not (any(dn.is_within(one, base) for one in groups) or self.shows_groups(base))
             ),
         )
+
+    def _id_of(self, entry: Entry) -> str:
+        for attribute in () if self.options.identify_by_dn else _ID_ATTRIBUTES:
+            if attribute in entry.attributes:
+                return f"{attribute}:{entry.attributes[attribute][0].hex()}"
+        return ""
 
     def _name_of(self, entry: Entry) -> str:
         """The directory's spelling. With the typed one, `memberUid` could miss a denying group."""
@@ -165,21 +172,23 @@ class Directory:
                         return name
         raise IDPCommunicationError(f"The service account cannot read the name of {entry.dn}.")
 
-    def _groups(self, name: str, person_dn: str) -> set[str]:
+    def _groups(self, name: str, person_dn: str) -> dict[str, str]:
+        """The id of each group, by its normalized DN."""
         template, pending = self.options.group_filter, [person_dn]
         is_nested = self.options.nested_groups and filters.needs_recursion(template)
-        found: set[str] = set()
+        found: dict[str, str] = {}
         while pending:
             members, pending = pending[:_GROUPS_PER_SEARCH], pending[_GROUPS_PER_SEARCH:]
             query = "".join(filters.fill(template, name, one) for one in members)
             query = f"(|{query})" if len(members) > 1 else query
             for base in self.options.group_bases:
-                new = {entry.dn for entry in self._connection.search(base, query)} - found
+                entries = self._connection.search(base, query, _ID_ATTRIBUTES)
+                new = {one.dn: self._id_of(one) for one in entries if one.dn not in found}
                 found |= new
                 pending += new if is_nested else ()
             if len(found) > MAX_GROUPS:
                 raise IDPCommunicationError(f"{person_dn} is in more than {MAX_GROUPS} groups.")
-        return set(map(dn.normalize, found))
+        return {dn.normalize(group): entry_id for group, entry_id in found.items()}
 
 
 def _is_disabled(entry: Entry) -> bool:

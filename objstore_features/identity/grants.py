@@ -35,6 +35,7 @@ def resolve(account: ExternalAccount, present_tenant: UUID | None) -> Grant:
     """The tenant is that of the user's own mapping, the present one, or the oldest mapping's."""
     source, claimed = account.source, _claimed_arns(account)
     applies = Q(kind="user", subject=account.subject) | Q(kind="group", subject__in=account.groups)
+    applies |= Q(entries__has_any_keys=[account.external_id, *account.group_ids])
     mappings = list(source.mappings.filter(applies).select_related("group").order_by("id"))
     possible = [one.group.tenant_id for one in mappings]
     if claimed and source.tenant_id:
@@ -63,7 +64,8 @@ def explain(user_id: UUID) -> str:
     if account is None:
         return ""
     mappings = IdentityMapping.objects.filter(group__memberships__user=account.user, kind="group")
-    mapped = sorted(mappings.values_list("subject", flat=True))
+    mapped = sorted({name for one in mappings for name in (one.subject, *one.entries.values())})
+    mapped = [one for one in mapped if one in account.groups]
     others = [one for one in account.groups if one not in mapped]
     return (
         f" The user comes from {account.source}, and is {account.get_state_display().lower()}."

@@ -6,10 +6,12 @@ from collections.abc import Sequence
 from typing import Any
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
+from objstore_core.jobs.catalogue import IDENTITY_SYNC
+from objstore_core.jobs.enqueue import enqueue
 from objstore_core.tenants import audit
 from objstore_core.tenants.accounts import find_tenant
 from objstore_core.tenants.iam import entities, limits
@@ -19,7 +21,7 @@ from objstore_core.tenants.iam.external import ExternalAccount, IdentityMapping,
 from objstore_core.tenants.iam.models import IamGroup
 from objstore_core.tenants.minio import names
 from objstore_core.tenants.models import Role, Tenant
-from objstore_features.identity import accounts, dn, grants
+from objstore_features.identity import accounts, dn, grants, renames
 
 MAX_PER_SOURCE = 5000
 
@@ -47,6 +49,7 @@ def describe(mapping: IdentityMapping) -> dict[str, Any]:
         "source": mapping.source.name,
         "kind": mapping.kind,
         "subject": mapping.subject,
+        "renamed_to": renames.new_names(mapping),
         "tenant": mapping.group.tenant.name,
         "policies": names.of_policies(mapping.group),
         "role": mapping.role,
@@ -98,7 +101,7 @@ def remove(actor: str, mapping: IdentityMapping) -> None:
     lock_tenant(mapping.group.tenant_id)
     _record(actor, "delete", mapping)
     # It first ceases to match, so that its people leave it as they leave any group.
-    IdentityMapping.objects.filter(pk=mapping.pk).update(subject="")
+    IdentityMapping.objects.filter(pk=mapping.pk).update(subject="", entries={})
     accounts.reconcile_all(_affected(mapping))
     mapping.group.delete()
 
@@ -110,6 +113,7 @@ def _create(source: IdentitySource, kind: str, subject: str, tenant: Tenant) -> 
         if not any(dn.is_within(subject, base) for base in bases):
             message = f"{subject} is not in the source's {kind} bases ({grants.listed(bases)})."
             raise ValidationError(message, field="subject")
+        enqueue(IDENTITY_SYNC)  # which records the id of the entry
     # No local group has a colon in its name.
     name = f"{source}:{subject}" if kind == "group" else f"{source}:user:{subject}"
     if entities.lookup(tenant, IamGroup, name):
@@ -133,8 +137,10 @@ def _arns(tenant: Tenant, wanted: Sequence[str]) -> list[str]:
 def _affected(mapping: IdentityMapping) -> QuerySet[ExternalAccount]:
     found = ExternalAccount.objects.filter(source=mapping.source).select_related("source", "user")
     if mapping.kind == "user":
-        return found.filter(subject=mapping.subject)
-    return found.filter(groups__contains=[mapping.subject])
+        return found.filter(Q(subject=mapping.subject) | Q(external_id__in=list(mapping.entries)))
+    return found.filter(
+        Q(groups__contains=[mapping.subject]) | Q(group_ids__has_any_keys=list(mapping.entries))
+    )
 
 
 def _record(actor: str, action: str, mapping: IdentityMapping) -> None:

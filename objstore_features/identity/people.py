@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 MAX_GROUPS = 1024
@@ -17,6 +17,8 @@ class Person:
     name: str
     as_of: datetime
     groups: tuple[str, ...] = ()
+    # The DN of each group, by the directory's id for it.
+    group_ids: dict[str, str] = field(default_factory=dict)
     claimed_policies: tuple[str, ...] = ()
     is_disabled: bool = False
     # The DN as the directory spells it.

@@ -17,7 +17,7 @@ from objstore_core.base import clock
 from objstore_core.base.errors import IDPCommunicationError, StoreError
 from objstore_core.base.io import deadline
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource, SyncStatus
-from objstore_features.identity import accounts, directory, dn, grants
+from objstore_features.identity import accounts, directory, dn, grants, renames
 from objstore_features.identity.directory import Directory
 from objstore_features.identity.people import Person
 
@@ -68,6 +68,7 @@ class Synchronization:
         SyncStatus.objects.update_or_create(source=self._source, defaults=outcome)
 
     def _ask_directory(self, known: list[ExternalAccount]) -> Iterator[None]:
+        yield from self._identify_mapped_entries()
         missing = []
         for start in range(0, len(known) or 1, _PER_CONNECTION):
             batch = known[start : start + _PER_CONNECTION]
@@ -91,6 +92,28 @@ class Synchronization:
         for account in missing:
             self._change(account, accounts.mark_departed)
             yield
+
+    def _identify_mapped_entries(self) -> Iterator[None]:
+        """An entry can be renamed before any of its people has logged in."""
+        names = list(self._source.mappings.filter(entries={}).values_list("subject", flat=True))
+        for start in range(0, len(names), _PER_CONNECTION):
+            batch = names[start : start + _PER_CONNECTION]
+            seen = directory.ask(self._source, partial(self._ids_of, batch))
+            with transaction.atomic():
+                accounts.lock()
+                renames.note_entries(self._source, seen)
+            yield
+
+    def _ids_of(self, names: list[str], found: Directory) -> dict[str, str]:
+        seen = {}
+        for name in names:
+            try:
+                if entry_id := found.id_at(name):
+                    seen[entry_id] = name
+            except StoreError as error:
+                self._problems.append(error.message)
+            deadline.progress()
+        return seen
 
     def _look_up(self, batch: list[ExternalAccount], found: Directory) -> dict[UUID, _Answer]:
         answers: dict[UUID, _Answer] = {}

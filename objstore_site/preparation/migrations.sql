@@ -5178,3 +5178,7 @@ CREATE INDEX "identity_source_name_50ac0c6a_like" ON "identity_source" ("name" t
 CREATE INDEX "identity_source_tenant_id_7f696425" ON "identity_source" ("tenant_id");
 CREATE INDEX "identity_mapping_source_id_a04c61b1" ON "identity_mapping" ("source_id");
 CREATE INDEX "identity_account_source_id_f22b5e05" ON "identity_account" ("source_id");
+
+-- migration tenants.0012_identity_entry_ids
+ALTER TABLE "identity_account" ADD COLUMN "group_ids" jsonb DEFAULT '[]'::jsonb NOT NULL;
+ALTER TABLE "identity_mapping" ADD COLUMN "entries" jsonb DEFAULT '{}'::jsonb NOT NULL;

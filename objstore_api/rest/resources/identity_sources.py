@@ -107,6 +107,7 @@ class NewIdentityMappingSerializer(IdentityMappingChangeSerializer):
 
 class IdentityMappingSerializer(NewIdentityMappingSerializer):
     id = serializers.UUIDField()
+    renamed_to = _texts(help_text="The present DNs of entries that had the mapped one.")
 
     def to_representation(self, instance: IdentityMapping) -> Any:
         return super().to_representation(mappings.describe(instance))

@@ -52,6 +52,8 @@ class IdentityMapping(models.Model):
     subject = models.TextField(help_text="A normalized DN, or the value of a claim.")
     group = models.OneToOneField("tenants.IamGroup", models.CASCADE, related_name="mapping")
     role = models.TextField(help_text="A console role, or `none`.")
+    # The present DN, by id, of each directory entry that has had the mapped DN.
+    entries = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))
 
     class Meta:
         db_table = "identity_mapping"
@@ -78,6 +80,7 @@ class ExternalAccount(models.Model):
     subject = models.TextField(db_index=True, help_text="The DN or the `sub` claim.")
     name = models.TextField()
     groups = models.JSONField(default=list)
+    group_ids = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
     claimed_policies = models.JSONField(default=list)
     # An answer or token from before this time is outdated.
     as_of = models.DateTimeField()

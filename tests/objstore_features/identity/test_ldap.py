@@ -277,6 +277,36 @@ def test_a_renamed_person_keeps_their_keys(corp, slapd, bucket):
     assert key.listing(bucket) == "OK"
 
 
+@pytest.mark.parametrize("has_logged_in", [True, False])
+def test_a_renamed_group_keeps_its_denial(corp, slapd, bucket, has_logged_in):
+    group = slapd.group("blocked", slapd.analyst)
+    corp.deny_listing(group)
+    corp.log_in() if has_logged_in else corp.sync()
+
+    slapd.admin.modify_dn(group, "cn=restricted")
+    slapd.group("blocked", slapd.guest)
+    corp.log_in("guest")
+    key = corp.key()
+
+    assert key.listing(bucket) == "AccessDenied"
+    mapping = corp.operator.get("identity-mappings").json()["results"][-1]
+    assert (mapping["subject"], mapping["renamed_to"]) == (group, [f"cn=restricted,{GROUPS}"])
+    corp.operator.delete(f"identity-mappings/{mapping['id']}", expect=204)
+    assert key.listing(bucket) == "OK"
+
+
+def test_a_renamed_person_keeps_their_own_mapping(corp, slapd):
+    mapping = corp.map(slapd.guest, kind="user", role="tenant_admin")
+    corp.sync()
+    slapd.admin.modify_dn(slapd.guest, "uid=visitor")
+
+    browser = browser_of("visitor")
+
+    assert role_of(browser) == "tenant_admin"
+    corp.operator.delete(mapping, expect=204)
+    assert role_of(browser) is None
+
+
 @pytest.mark.parametrize("fault", ["down", "silent", "password", "base", "people", "groups"])
 def test_a_failed_or_empty_answer_is_no_departure(corp, slapd, bucket, monkeypatch, fault):
     key, session = corp.key(), corp.log_in()
