@@ -5,8 +5,8 @@ FROM python:3.12-slim AS build
 WORKDIR /opt/objstore
 RUN python -m venv .venv
 COPY . /src
-# --build-arg EXTRAS= leaves out llvmlite (180 MB).
-ARG EXTRAS=[fast-md5]
+# --build-arg EXTRAS= leaves out the optional libraries, above all llvmlite (180 MB) and pyarrow (170 MB).
+ARG EXTRAS=[fast-md5,parquet,iceberg,sftp]
 # py-rattler fetches PostgreSQL, Redis and MinIO's client from conda-forge, and is not needed afterwards.
 RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
     -c /src/requirements/base.txt -c /src/requirements/test.txt "/src$EXTRAS" \
