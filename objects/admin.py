@@ -17,6 +17,7 @@ from objects.models import (
     ObjectAccess,
     Part,
     RemoteCopy,
+    Rename,
     SegmentErasure,
     Transfer,
     Upload,
@@ -168,4 +169,12 @@ class SegmentErasureAdmin(ReadOnlyAdmin):
     list_display = ("segment_id", "checked", "named_bytes")
     search_fields = ("=segment_id",)
     ordering = ("-segment_id",)
+    show_full_result_count = False
+
+
+@admin.register(Rename)
+class RenameAdmin(ReadOnlyAdmin):
+    list_display = ("key", "bucket_id", "version_id", "created")
+    search_fields = ("=version_id",)
+    ordering = ("-created",)
     show_full_result_count = False

@@ -288,6 +288,9 @@ class RemoteCopy(models.Model):
         null=True, help_text="When it was last verified, or last failed to be deleted."
     )
     problem = models.TextField(blank=True, db_default="", help_text="What was wrong then.")
+    shared_by = models.JSONField(
+        null=True, help_text="The ids of all its versions, if renames have left it with several."
+    )
 
     class Meta:
         db_table = "remote_copy"
@@ -398,3 +401,24 @@ class SegmentErasure(models.Model):
 
     def __str__(self) -> str:
         return str(self.segment_id)
+
+
+class Rename(models.Model):
+    """A recent rename. It answers a retry, and lets copies get the new name before the delete."""
+
+    version_id = models.UUIDField(primary_key=True)
+    bucket_id = models.UUIDField()
+    key = models.TextField(db_collation="C")
+    is_null = models.BooleanField()
+    source_id = models.UUIDField(db_index=True)
+    marker_id = models.UUIDField(null=True, db_index=True)
+    token = models.TextField(null=True, help_text="A digest of the client token, user and bucket.")
+    arguments = models.TextField(null=True, help_text="A digest of what the token was sent with.")
+    created = models.DateTimeField(db_default=Now(), db_index=True)
+
+    class Meta:
+        db_table = "object_rename"
+        constraints = [models.UniqueConstraint(fields=["token"], name="object_rename_token")]
+
+    def __str__(self) -> str:
+        return self.key

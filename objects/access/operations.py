@@ -78,11 +78,14 @@ def _bypasses(given: Parameters, found: Found) -> bool:
 
 
 _PUT = (Need("s3:PutObject"),)
+_PUT_LOCK = (
+    Need("s3:PutObjectRetention", when=lambda given, _: given.lock.mode),
+    Need("s3:PutObjectLegalHold", when=lambda given, _: given.lock.hold is not None),
+)
 _PUT_NEW = (
     *_PUT,
     Need("s3:PutObjectTagging", when=lambda given, _: given.tags, is_creating=True),
-    Need("s3:PutObjectRetention", when=lambda given, _: given.lock.mode),
-    Need("s3:PutObjectLegalHold", when=lambda given, _: given.lock.hold is not None),
+    *_PUT_LOCK,
     Need("s3:PutObjectAcl", when=_shares, is_creating=True),
     Need("s3:DeleteObject", when=lambda given, _: given.headers and DELETE_AT in given.headers),
 )
@@ -125,6 +128,12 @@ _OBJECTS = {
             "s3:GetObjectVersionTagging",
             when=lambda given, found: given.copies_tags and found.version and found.version.tags,
         ),
+    ),
+    # Of the destination. The source needs CopySource and DeleteObject.
+    "RenameObject": Operation(
+        tuple(need for need in _PUT_NEW if need not in _PUT_LOCK),
+        (_NEW_OBJECT - _RETENTION - _HOLD) | _CONDITIONAL | _COPY,
+        creates_object=True,
     ),
     "DeleteObject": _DELETE,
     "DeleteObjects": _DELETE,  # for each key
@@ -307,7 +316,6 @@ _NOT_SERVED = {
     "WriteGetObjectResponse": Operation((Need("s3-object-lambda:WriteGetObjectResponse"),)),
     "GetPart": Operation((Need("s3:GetObject"),)),
     "GetObjectTorrent": Operation((Need("s3:GetObjectTorrent", "s3:GetObjectVersionTorrent"),)),
-    "RenameObject": Operation((Need("s3express:CreateSession"),)),
     "UpdateObjectEncryption": Operation((Need("s3:UpdateObjectEncryption"),)),
     "ListObjectAnnotations": Operation((Need("s3:ListObjectAnnotations"),)),
     "GetObjectAnnotation": Operation((Need("s3:GetObjectAnnotation"),)),

@@ -63,6 +63,7 @@ _RIVALS = frozenset({"40P01", "40001"})
 
 _COMMIT = b"SELECT * FROM commit_versions($1, $2, $3, $4, $5, $6, $7)"
 _COMMIT_ALL = b"SELECT * FROM commit_all_versions($1, $2, $3, $4, $5, $6, $7)"
+_COMMIT_RENAMES = b"SELECT * FROM commit_renames($1)"
 _COMMIT_IN_STEPS = (
     b"SELECT * FROM commit_versions(%s::jsonb, %s::uuid[], %s::int[], %s::text[], %s::uuid[],"
     b" %s::int[], %s::bool)"
@@ -209,6 +210,22 @@ class Commits:
         metrics.commit_batches.add()
         metrics.commit_rows.add(by=len(rows))
         return [Outcome(one) for one in answer]
+
+    async def commit_renames(self, request: bytes) -> tuple[Outcome, int]:
+        """Run `commit_renames`, which is idempotent, so it is sent again if its answer is lost."""
+        try:
+            answer = await self._lanes.call(WAITING, _COMMIT_RENAMES, [request])
+        except UnknownOutcome:
+            metrics.commit_unknown.add()
+            try:
+                answer = await self._lanes.call(WAITING, _COMMIT_RENAMES, [request])
+            except (psycopg.Error, StoreError) as why:
+                raise UnknownOutcome() from why
+        except psycopg.Error as why:
+            raise _refusal(why) from why
+        metrics.commit_batches.add()
+        outcome, place = answer[0]
+        return Outcome((outcome, None, None, None, False, False)), place
 
     async def drain(self) -> None:
         await self._batches.drain()

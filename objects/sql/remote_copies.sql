@@ -9,6 +9,32 @@ CREATE OR REPLACE FUNCTION needs_local_copy(it version) RETURNS boolean LANGUAGE
           AND (c.problem <> '' OR NOT t.immutable AND (it.lock_hold OR it.lock_until > clock_timestamp())))
 $$;
 
+-- Renames leave a copy with several versions, and jobs look after the one in `version_id`. Put there the one
+-- that needs them first: to be fetched for its lock, or to have its local copy dropped. False if the copy is
+-- not shared, or if none of its versions is left.
+CREATE OR REPLACE FUNCTION pass_on_remote_copy(the_id uuid) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    listed jsonb;
+    holders uuid[];
+BEGIN
+    SELECT shared_by INTO listed FROM remote_copy WHERE id = the_id FOR UPDATE;
+    IF listed IS NULL THEN
+        RETURN false;
+    END IF;
+    holders := ARRAY(
+        SELECT v.id FROM jsonb_array_elements_text(listed) AS l (id),
+             LATERAL (SELECT *, EXISTS (SELECT FROM extent WHERE version_id = version.id) AS is_local
+                      FROM version WHERE id = l.id::uuid OFFSET 0) v
+        WHERE v.tiering ->> 'copy' = the_id::text
+        ORDER BY (NOT v.is_local AND (v.lock_hold OR v.lock_until > clock_timestamp())) IS NOT TRUE,
+                 NOT v.is_local, v.tiering ? 'restored_until', v.lock_hold, v.lock_until NULLS FIRST, v.rank);
+    UPDATE remote_copy SET version_id = coalesce(holders[1], version_id),
+        shared_by = CASE WHEN cardinality(holders) > 1 THEN to_jsonb(holders) END
+    WHERE id = the_id;
+    RETURN holders <> '{}';
+END
+$$;
+
 -- Copy a version's lock, and what the drives hold of it, to the row of its remote copy. Jobs find their
 -- work there by index, however many versions are locked.
 CREATE OR REPLACE FUNCTION refresh_remote_copy(the_id uuid) RETURNS void LANGUAGE plpgsql AS $$
@@ -19,6 +45,7 @@ DECLARE
     until timestamptz;
 BEGIN
     -- Locked first, so that the version is read after any change that also refreshes this row.
+    PERFORM pass_on_remote_copy(the_id);
     SELECT version_id INTO owner FROM remote_copy WHERE id = the_id FOR UPDATE;
     SELECT * INTO it FROM version WHERE id = owner;
     IF it.tiering ->> 'copy' = the_id::text THEN

@@ -81,6 +81,10 @@ $$;
 CREATE OR REPLACE FUNCTION release_remote_copy() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NEW.tiering -> 'copy' IS DISTINCT FROM OLD.tiering -> 'copy' THEN
+        IF pass_on_remote_copy((OLD.tiering ->> 'copy')::uuid) THEN
+            PERFORM refresh_remote_copy((OLD.tiering ->> 'copy')::uuid);
+            RETURN NULL;
+        END IF;
         UPDATE remote_copy SET state = 'released', changed = now(), problem = ''
         WHERE id = (OLD.tiering ->> 'copy')::uuid;
     END IF;

@@ -42,11 +42,17 @@ SELECT id, version_id, least(size, chunk_bytes) FROM remote_copy r
 _UNREADABLE = """
 WITH broken AS (
     SELECT DISTINCT version_id AS id FROM extent WHERE segment_id = ANY (%(segments)s::uuid[])
+), gone AS (
+    SELECT unnest(%(versions)s::uuid[]) AS id
+    UNION
+    SELECT jsonb_array_elements_text(shared_by)::uuid FROM remote_copy
+     WHERE state = 'live' AND version_id = ANY (%(versions)s::uuid[])
 ), lost AS (
     SELECT id FROM broken WHERE NOT EXISTS (
-        SELECT FROM remote_copy r WHERE r.version_id = broken.id AND r.state = 'live')
+        SELECT FROM version v JOIN remote_copy r ON r.id = (v.tiering ->> 'copy')::uuid
+         WHERE v.id = broken.id AND r.state = 'live')
     UNION
-    SELECT id FROM unnest(%(versions)s::uuid[]) AS gone (id)
+    SELECT id FROM gone
      WHERE id IN (SELECT id FROM broken)
         OR NOT EXISTS (SELECT FROM extent WHERE version_id = gone.id)
 )

@@ -18,6 +18,7 @@ READ = "read"
 _CREATED_BY = {
     "CopyObject": "Copy",
     "PostObject": "Post",
+    "RenameObject": "Copy",
     "UpdateObject": "Copy",
     "put_object_metadata": "Copy",
 }

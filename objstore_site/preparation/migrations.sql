@@ -4578,6 +4578,10 @@ $$;
 CREATE OR REPLACE FUNCTION release_remote_copy() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NEW.tiering -> 'copy' IS DISTINCT FROM OLD.tiering -> 'copy' THEN
+        IF pass_on_remote_copy((OLD.tiering ->> 'copy')::uuid) THEN
+            PERFORM refresh_remote_copy((OLD.tiering ->> 'copy')::uuid);
+            RETURN NULL;
+        END IF;
         UPDATE remote_copy SET state = 'released', changed = now(), problem = ''
         WHERE id = (OLD.tiering ->> 'copy')::uuid;
     END IF;
@@ -4630,6 +4634,13 @@ CREATE INDEX "object_access_promotion" ON "object_access" ("bucket_id", "read_da
 
 -- migration objects.0013_segment_erasure
 CREATE TABLE "segment_erasure" ("segment_id" uuid NOT NULL PRIMARY KEY, "checked" timestamp with time zone NOT NULL, "named_bytes" bigint NOT NULL);
+
+-- migration objects.0014_renames
+CREATE TABLE "object_rename" ("version_id" uuid NOT NULL PRIMARY KEY, "bucket_id" uuid NOT NULL, "key" text COLLATE "C" NOT NULL, "is_null" boolean NOT NULL, "source_id" uuid NOT NULL, "marker_id" uuid NULL, "token" text NULL, "arguments" text NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, CONSTRAINT "object_rename_token" UNIQUE ("token"));
+ALTER TABLE "remote_copy" ADD COLUMN "shared_by" jsonb NULL;
+CREATE INDEX "object_rename_source_id_adada8c7" ON "object_rename" ("source_id");
+CREATE INDEX "object_rename_marker_id_845ffd1f" ON "object_rename" ("marker_id");
+CREATE INDEX "object_rename_created_4f1aa8c1" ON "object_rename" ("created");
 
 -- migration objstore_backup.0001_initial
 CREATE TABLE "backup" ("id" text NOT NULL PRIMARY KEY, "state" text NOT NULL, "finished" timestamp with time zone NOT NULL, "restorable_until" timestamp with time zone NULL, "tested" timestamp with time zone NULL, "chain" text NOT NULL, "size_bytes" bigint NOT NULL, "stored_bytes" bigint NOT NULL);

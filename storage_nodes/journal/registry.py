@@ -182,6 +182,7 @@ EXEMPT = {
     "namespace_pending": "Mirrors compare both copies after a rebuild.",
     "namespace_token": "They expire within an hour.",
     "object_access": "After a rebuild, every object counts as just read.",
+    "object_rename": "Serves retries and the order of sending; the versions are journaled.",
     "quota_bound": "A cache; the next write counts again.",
     "retired_layout": "Garbage collection finds unreferenced shards on the drives.",
     "segment_check": "The next scrub verifies old segments again.",

@@ -30,6 +30,8 @@ class Case:
     headers: dict = field(default_factory=dict)
     # For a request that is authorized, but has nothing to act on.
     status: int | None = None
+    # A key of the bucket on which everything is allowed, such as the source of a rename.
+    granted: str | None = None
 
     def __str__(self):
         return f"{self.operation} {self.api} {self.request}"
@@ -117,6 +119,8 @@ DELETE_MANY = "<Delete><Object><Key>k</Key><ETag>*</ETag></Object></Delete>"
 COPY = {"x-amz-copy-source": "{free}/k"}
 COPIED = {"s3:x-amz-copy-source": "{free}/k"}
 AS_SOURCE = TAGS | PLAIN | CREATES | COPIED
+RENAMED = AS_SOURCE | IS_ONCE | {"s3:x-amz-copy-source": "{bucket}/k"}
+RENAMED |= {"aws:RequestTag/team": "old", "s3:RequestObjectTag/team": "old"}
 
 
 def on_version(operation, method, s3, rest, actions, by_id, keys=None, **more):
@@ -200,6 +204,8 @@ OBJECTS = [
           AS_SOURCE, headers=COPY | {"x-amz-tagging": "Team=blue"}),
     batch("CopyObject", "PutObject PutObjectTagging", AS_SOURCE,
           "copy", bucket="{free}", dest_bucket="{bucket}", dest_key="new"),
+    Case("RenameObject", "s3", "PUT /{bucket}/new?renameObject=", "PutObject PutObjectTagging",
+         RENAMED, headers={"x-amz-rename-source": "k"} | ONCE, granted="k"),
     Case("CopySource", "s3", "PUT /{free}/new", f"{GET} GetObjectTagging", OLD,
          headers={"x-amz-copy-source": "{bucket}/k"} | NEW),
     Case("CopySource", "s3", "PUT /{free}/new", f"{GET_BY_ID} GetObjectVersionTagging", OLD | NAMED,

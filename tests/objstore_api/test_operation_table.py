@@ -91,6 +91,8 @@ def exactly(keys):
 def test_an_operation_needs_its_actions_and_has_its_keys(api, world, case):
     actions = [f"s3:{name}" for name in case.actions.split()]
     elsewhere = allow("s3:*", f"arn:aws:s3:::{world.free}*")
+    if case.granted:
+        elsewhere = allow("s3:*", f"arn:aws:s3:::{world.bucket}/{case.granted}")
     for action in actions:
         others = [one for one in actions if one != action]
         user = api.new_user(elsewhere, *([allow(others)] if others else []))

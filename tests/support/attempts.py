@@ -144,7 +144,7 @@ RIGHTS: dict[str, tuple[str, ...]] = {
     "GetObjectTorrent": ("s3:GetObjectTorrent", "s3:GetObjectVersionTorrent"),
     "RestoreObject": ("s3:RestoreObject", "s3:RestoreObject"),
     "SelectObjectContent": ("s3:GetObject", "s3:GetObjectVersion"),
-    "RenameObject": ("s3express:CreateSession",),
+    "RenameObject": ("s3:PutObject",),
     "UpdateObjectEncryption": ("s3:UpdateObjectEncryption", "s3:UpdateObjectEncryption"),
     "ListObjectAnnotations": ("s3:ListObjectAnnotations", "s3:ListObjectAnnotations"),
     "GetObjectAnnotation": ("s3:GetObjectAnnotation", "s3:GetObjectAnnotation"),
@@ -194,6 +194,7 @@ BODIES = {
 }  # fmt: skip
 HEADERS = {
     "CopyObject": {"x-amz-copy-source": "/{bucket}/{key}", "x-amz-metadata-directive": "REPLACE"},
+    "RenameObject": {"x-amz-rename-source": "/{bucket}/{key}-source"},
     "UploadPartCopy": {"x-amz-copy-source": "/{bucket}/{key}"},
     "GetObjectAttributes": {"x-amz-object-attributes": "ETag"},
     "PutBucketAcl": {"x-amz-acl": "private"},

@@ -138,7 +138,8 @@ BEGIN
             RETURN EXISTS (SELECT FROM version WHERE is_latest AND headers ? 'x-delete-at'
                               AND headers ->> 'x-delete-at' <= ceil(extract(epoch FROM now()))::text);
         WHEN 'sweep_uploads' THEN
-            RETURN EXISTS (SELECT FROM upload WHERE state = 'open');
+            RETURN EXISTS (SELECT FROM upload WHERE state = 'open')
+                OR EXISTS (SELECT FROM object_rename WHERE created < now() - interval '1 day');
         WHEN 'sweep_sessions' THEN
             RETURN EXISTS (SELECT FROM iam_session WHERE expires_at < now() - interval '1 day');
         WHEN 'inventory' THEN

@@ -19,6 +19,7 @@ _OPERATIONS = {
     "ListObjectVersions": "REST.GET.BUCKETVERSIONS",
     "ListObjectsV2": "REST.GET.BUCKET",
     "PostObject": "REST.POST.OBJECT",
+    "RenameObject": "REST.RENAME.OBJECT",
     "UploadPart": "REST.PUT.PART",
     "UploadPartCopy": "REST.COPY.PART",
 }

@@ -1,6 +1,7 @@
 """One run of a mirror: sends the bucket's settings and its pending items.
 
-An item is sent as it is when its turn comes, so the order of items does not matter.
+An item is sent as it is when its turn comes, so the order of items does not matter. Only the
+delete of a rename follows its new name, so that the other cell always has one of the two.
 """
 
 from __future__ import annotations
@@ -59,6 +60,11 @@ ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1
 _DONE = """
 DELETE FROM namespace_pending p USING unnest(%s::bigint[], %s::bigint[]) AS x (id, changes)
 WHERE p.id = x.id AND p.changes = x.changes
+"""
+_RENAMED_TO = """
+SELECT x.id::text, v.id, v.key
+FROM unnest(%s::uuid[]) AS x (id), renamed_to(%s, x.id) AS successor,
+     LATERAL (SELECT * FROM version WHERE id = successor OFFSET 0) v
 """
 
 SENT = failpoints.declare(
@@ -132,7 +138,10 @@ class Sender:
     def _send(self, batch: list[PendingItem]) -> None:
         versions, uploads, gone = self._read(batch)
         self.note_uses(versions)
-        failed = blocking.call(self._transfer, versions, uploads, gone)
+        failed = self._send_new_names([*gone, *(row for row in versions if row["is_marker"])])
+        versions = [row for row in versions if row["id"] not in failed]
+        gone = [row for row in gone if row["id"] not in failed]
+        failed |= blocking.call(self._transfer, versions, uploads, gone)
         SENT.hit()
         self._finish([item for item in batch if str(item.item_id) not in failed])
         for item in batch:
@@ -141,6 +150,20 @@ class Sender:
                     retry_at=clock.now() + RETRY_AFTER if error else None, last_error=error
                 )
         Mirror.objects.filter(pk=self.mirror.pk).update(sent=F("sent") + len(batch) - len(failed))
+
+    def _send_new_names(self, deletes: list[Row]) -> dict[str, str]:
+        """Send what these were renamed to. Returns those that must wait, as `_transfer` does."""
+        ids = [row["id"] for row in deletes]
+        renamed = statements.rows(_RENAMED_TO, ids, self.mirror.bucket_id) if ids else []
+        if not renamed:
+            return {}
+        versions, _, _ = self._read(
+            [PendingItem(item_id=new, key=key, kind=PendingItem.VERSION) for _, new, key in renamed]
+        )
+        self.note_uses(versions)
+        failed = blocking.call(self._transfer, versions, [], [])
+        arrived = {row["id"] for row in versions} - failed.keys()
+        return {old: failed.get(str(new), "") for old, new, _ in renamed if str(new) not in arrived}
 
     def _read(self, batch: list[PendingItem]) -> tuple[list[Row], list[Row], list[Row]]:
         """In one snapshot: the versions, the uploads, and the items that are gone."""

@@ -43,6 +43,20 @@ _HOLD = f"""
     )
     UPDATE replication_transfer t SET retry_at = held.retry_at FROM held WHERE t.id = held.id
 """
+# The delete marker of a rename waits for the new name, so that the destination always has one.
+_HOLD_RENAMED = """
+    WITH held AS (
+        SELECT t.id, w.retry_at FROM replication_transfer t,
+               LATERAL (SELECT * FROM object_rename WHERE marker_id = t.version_id LIMIT 1) r,
+               LATERAL (SELECT * FROM replication_transfer
+                         WHERE version_id = r.version_id
+                           AND (link_id = t.link_id AND action = 'put' AND id < t.id) IS TRUE
+                         LIMIT 1) w
+         WHERE t.id = ANY (%s)
+    )
+    UPDATE replication_transfer t SET retry_at = greatest(held.retry_at, now() + interval '1 s')
+      FROM held WHERE t.id = held.id
+"""
 # A backlog can grow faster than its statistics. With a range and an order that only the index of
 # keys provides, the planner has no other choice (see objects/sql/lookup.sql).
 _FIRST_DUE = """
@@ -95,7 +109,10 @@ def runs(link: Link, lane: str, keys: Sequence[str], *, is_plain: bool) -> list[
         while statements.changed(_HOLD, link=link.id, keys=waiting, is_plain=is_plain):
             pass
     each = max(4, _ROWS_AT_ONCE // len(keys)) if lane == "small" else 1
-    rows = Transfer.objects.raw(_DUE_OF_KEYS, [list(keys), link.id, each])
+    rows = list(Transfer.objects.raw(_DUE_OF_KEYS, [list(keys), link.id, each]))
+    markers = [one.id for one in rows if one.is_marker and one.action != "delete"]
+    if markers and statements.changed(_HOLD_RENAMED, markers):
+        return runs(link, lane, keys, is_plain=is_plain)
     found = (
         list(takewhile(lambda one: size_class(one.size) == lane, of_key))
         for _, of_key in groupby(rows, attrgetter("key"))

@@ -275,3 +275,15 @@ BEGIN
     PERFORM settle_replication(v.id);
 END
 $$;
+
+-- The delete marker of a rename goes only where the new version goes. Other destinations keep the old name.
+CREATE OR REPLACE FUNCTION confine_rename_marker(the_marker uuid, the_version uuid) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    links uuid[] := ARRAY(SELECT link_id FROM replication_selection WHERE version_id = the_version);
+BEGIN
+    DELETE FROM replication_selection WHERE version_id = the_marker AND link_id <> ALL (links);
+    DELETE FROM replication_transfer WHERE version_id = the_marker AND link_id <> ALL (links);
+    PERFORM settle_replication(the_marker);
+END
+$$;

@@ -19,6 +19,11 @@ DELETE FROM retired_layout WHERE (segment_id, epoch) IN (SELECT id, epoch FROM r
 UPDATE remote_copy SET state = 'live', changed = now() WHERE state <> 'live' AND id IN (SELECT id FROM needed_copy);
 UPDATE remote_copy r SET state = 'released', changed = now()
  WHERE state = 'live' AND NOT EXISTS (SELECT FROM needed_copy n WHERE n.id = r.id);
+-- Each history may have renamed an archived version.
+UPDATE remote_copy r SET shared_by = held.ids
+  FROM (SELECT (tiering ->> 'copy')::uuid AS id, jsonb_agg(id) AS ids FROM version WHERE tiering ? 'copy' GROUP BY 1) held
+ WHERE r.id = held.id AND held.ids <> coalesce(r.shared_by, jsonb_build_array(r.version_id));
+SELECT refresh_remote_copy(id) FROM remote_copy WHERE shared_by IS NOT NULL;
 SELECT refresh_remote_copy((tiering ->> 'copy')::uuid) FROM incoming WHERE tiering ? 'copy';
 
 -- These have no foreign keys.

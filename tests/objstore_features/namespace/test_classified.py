@@ -59,6 +59,7 @@ TABLES = {
         "Made again from the rules and the versions' status.",
     ),
     "replication_transfer": "Deletes are sent as settings, and the rest follows from the versions.",
+    "object_rename": "Serves the retries and the senders of the cell that made the rename.",
     "replication_plain_replica": "A tie, which an operator must accept.",
     **dict.fromkeys(
         ("import_item", "import_version"), "An import runs in one cell, and is started again."

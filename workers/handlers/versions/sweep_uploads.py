@@ -1,4 +1,4 @@
-"""Aborts multipart uploads that were left behind, and forgets those completed long ago.
+"""Aborts multipart uploads that were left behind, and forgets old completions and renames.
 
 An upload is left behind when neither it nor a part of it is younger than `jobs.upload_ttl_s`, and
 when two rounds found it so, unchanged, at least a period of theirs apart: after a jump of the
@@ -16,6 +16,7 @@ from uuid import UUID
 from objects.maintenance import stale_uploads
 from objstore_core.base.config import config
 from objstore_core.base.failpoints import declare
+from objstore_core.django_helpers import statements
 from objstore_core.jobs import queries
 from objstore_core.jobs.catalogue import SWEEP_UPLOADS
 from objstore_core.jobs.step import Step
@@ -42,4 +43,6 @@ def sweep_uploads(subject: str, cursor: Any, context: Context) -> Iterator[Step]
             after = str(upload_id)
             yield Step(done=aborted, cursor=[aborted, after])
     while stale_uploads.forget_completed(ttl_s, BATCH):
+        yield Step(done=aborted, cursor=[aborted, after])
+    while statements.one("SELECT forget_renames(%s)", BATCH):
         yield Step(done=aborted, cursor=[aborted, after])
