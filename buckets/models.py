@@ -31,6 +31,7 @@ DOCUMENT_KINDS = (
     "container_metadata",
     "cors",
     "encryption",
+    "iceberg",
     "intelligent_tiering",
     "inventory",
     "lifecycle",

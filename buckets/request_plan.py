@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from buckets.configuration.access import BucketPolicy
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.iceberg import IcebergCatalog
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.storage_classes import STANDARD
@@ -27,6 +28,7 @@ class RequestPlan:
     # The storage policy of a new STANDARD object, if that class needs no further step.
     standard_policy: str | None
     has_lifecycle: bool = True
+    is_warehouse: bool = False
 
     @classmethod
     def of(cls, bucket: BucketView) -> RequestPlan:
@@ -35,8 +37,10 @@ class RequestPlan:
         if bucket.manifest_bucket is not None:
             documents = {**bucket.manifest_bucket.documents, **documents}
         is_local = standard is not None and not standard.is_remote
+        is_warehouse = IcebergCatalog.KIND in bucket.documents
         return cls(
-            restricts_root=bucket.suspended or BucketPolicy.KIND in documents,
+            is_warehouse=is_warehouse,
+            restricts_root=is_warehouse or bucket.suspended or BucketPolicy.KIND in documents,
             encrypts_by_default=BucketEncryption.KIND in documents,
             has_lifecycle=LifecycleConfiguration.KIND in documents,
             has_commit_rules=ReplicationConfiguration.KIND in documents

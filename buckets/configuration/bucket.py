@@ -16,6 +16,7 @@ from buckets.configuration.access import (
 from buckets.configuration.acl import PRIVATE, Acl
 from buckets.configuration.container import ContainerAcl
 from buckets.configuration.document import Document
+from buckets.configuration.iceberg import IcebergCatalog, refuse_expiry, require_library
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.notifications import Notifications
 from buckets.storage_classes import BUILT_IN, Classes, check_transitions
@@ -115,6 +116,11 @@ class BucketConfiguration:
                 raise AccessDenied("Public policies are blocked by the bucket's BlockPublicPolicy.")
         elif isinstance(document, LifecycleConfiguration):
             check_transitions(document, self._classes)
+            if self.get(IcebergCatalog):
+                refuse_expiry(document)
+        elif isinstance(document, IcebergCatalog):
+            require_library()
+            refuse_expiry(self.get(LifecycleConfiguration))
         elif document == OwnershipControls(ENFORCED) and (
             self.acl.grants_beyond(self._owner) or self.container_acl
         ):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from buckets.configuration.access import ENFORCED
 from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, BUCKET_OWNER, Acl
 from buckets.values import BucketView
+from objects.access import tables
 from objects.access.ownership import foreign_owner
 from objects.access.request import AccessRequest
 from objects.access.segment_containers import inherited_denial
@@ -56,6 +57,10 @@ def evaluate(request: AccessRequest) -> Decision:
     caller, bucket = request.caller, request.bucket
     if caller is SYSTEM:
         return BY_SYSTEM
+    if caller is not None and caller.table is not None:
+        return tables.decide_in_scope(evaluate, request, *caller.table)
+    if bucket is not None and bucket.plan.is_warehouse and tables.changes_catalog(request):
+        return tables.RESERVED
     if bucket is not None and bucket.suspended and not _is_operators_setting(request):
         return CLOSED
     identity = _by_identity(request)

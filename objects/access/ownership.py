@@ -13,7 +13,9 @@ from objstore_core.tenants.principal import SYSTEM
 
 def writer_of(found: Found) -> UUID | None:
     """The caller's tenant. Anonymous callers and the system write for the bucket's owner."""
-    return None if found.caller is None or found.caller is SYSTEM else found.caller.tenant_id
+    caller = found.caller
+    # The files of an Iceberg table belong to its bucket, or its other users could not read them.
+    return None if caller is None or caller is SYSTEM or caller.table else caller.tenant_id
 
 
 def owner_of_new(bucket: BucketView, writer: UUID | None, acl: str | None) -> UUID | None:

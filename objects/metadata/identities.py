@@ -20,6 +20,7 @@ from objstore_core.base.observability import metrics
 from objstore_core.tenants.callers import CALLER, caller_from_row
 from objstore_core.tenants.keyring import Keyring
 from objstore_core.tenants.principal import Caller
+from objstore_core.tenants.table_credentials import narrow, source_of
 from storage_nodes.cluster.groups import RESERVED_FOR_OTHERS
 
 Value = TypeVar("Value")
@@ -115,10 +116,11 @@ def callers(lanes: Lanes, keyring: Keyring, room: int) -> Remembered[Caller]:
     """The cache of access keys: revisions of key, user, tenant."""
 
     async def load(access_key: str) -> tuple[tuple[int, ...], Caller] | None:
-        row = await lanes.fetch_one(MISC, CALLER, (access_key,))
+        row = await lanes.fetch_one(MISC, CALLER, (source_of(access_key),))
         if row is None:
             return None
-        return row[:3], caller_from_row(row, keyring)
+        caller = narrow(caller_from_row(row, keyring), access_key)
+        return None if caller is None else (row[:3], caller)
 
     return Remembered("access_keys", load, room)
 

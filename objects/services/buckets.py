@@ -17,6 +17,7 @@ from buckets.configuration.acl import Acl
 from buckets.configuration.cors import CorsConfiguration
 from buckets.configuration.document import Document
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.iceberg import IcebergCatalog
 from buckets.configuration.intelligent_tiering import ArchiveRules
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.configuration.object_lock import DefaultRetention
@@ -56,6 +57,7 @@ _OPERATIONS: dict[type[Document], tuple[str, str]] = {
     BucketPolicy: ("PutBucketPolicy", "DeleteBucketPolicy"),
     BucketTags: ("PutBucketTagging", "DeleteBucketTagging"),
     CorsConfiguration: ("PutBucketCors", "DeleteBucketCors"),
+    IcebergCatalog: ("PutBucketPolicy", "PutBucketPolicy"),  # it changes what policies grant
     LifecycleConfiguration: ("PutBucketLifecycleConfiguration", "DeleteBucketLifecycle"),
     OwnershipControls: ("PutBucketOwnershipControls", "DeleteBucketOwnershipControls"),
     PublicAccessBlock: ("PutPublicAccessBlock", "DeletePublicAccessBlock"),

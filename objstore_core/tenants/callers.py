@@ -15,6 +15,7 @@ from objstore_core.tenants.models import AccountUser
 from objstore_core.tenants.policy.parser import ARN_PREFIX, compile_policy
 from objstore_core.tenants.policy.statements import Policy
 from objstore_core.tenants.principal import Caller, RateLimit
+from objstore_core.tenants.table_credentials import narrow, source_of
 
 # Starts with the revisions of the credential, its user and its tenant. Temporary credentials have
 # the rate limit of the key that they came from.
@@ -38,9 +39,9 @@ FROM (SELECT %s::text AS id) c,
 def load_caller(credential: str) -> Caller | None:
     """The caller as Django's connection sees it now."""
     with connection.cursor() as cursor:
-        cursor.execute(CALLER, [credential])
+        cursor.execute(CALLER, [source_of(credential)])
         row = cursor.fetchone()
-    return None if row is None else caller_from_row(row, keyring())
+    return None if row is None else narrow(caller_from_row(row, keyring()), credential)
 
 
 def caller_from_row(row: Sequence[Any], keys: Keyring) -> Caller:

@@ -20,6 +20,8 @@ from objstore_core.tenants.policy.statements import EVERYONE, Policy
 from objstore_core.tenants.policy.tags import tag_keys
 
 RESERVED_PREFIXES = ("console:", "role:", "session:", "system:", "token:", "user:")
+# See `objstore_core.tenants.table_credentials`.
+TABLE_CREDENTIAL = "session:table:"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -36,6 +38,16 @@ class Session:
     claims: Mapping[str, Sequence[str]]
     # It came from a log-in at an identity source, without a policy that narrows it.
     is_full_login: bool = False
+
+
+class TableScope(NamedTuple):
+    """What credentials from the Iceberg catalog are confined to."""
+
+    bucket_id: str
+    # The levels of the table's name, joined by slashes.
+    name: str
+    prefixes: Sequence[str]
+    is_writable: bool
 
 
 class RateLimit(NamedTuple):
@@ -72,6 +84,7 @@ class Caller:
         "secret",
         "session",
         "suspended",
+        "table",
         "tenant_id",
         "user_id",
         "user_name",
@@ -126,6 +139,8 @@ class Caller:
         self.rate_limits = rate_limits
         # A service account, and a session from it, can do only what this allows too.
         self.key_policy = key_policy
+        # For a table's credentials: their scope, and the caller whose policies decide within it.
+        self.table: tuple[TableScope, Caller] | None = None
         # The root, with a credential that nothing limits.
         self.is_unrestricted = self.is_root and enabled and not (suspended or scope or session)
         # The credential may do all that `policy` allows.
@@ -226,6 +241,8 @@ def is_access_key(credential: str) -> bool:
 
 def signing_credential(access_key: str, security_token: str | None) -> str:
     """The credential that a signature names: with a security token, a temporary one."""
+    if security_token and security_token.startswith(TABLE_CREDENTIAL):
+        return security_token
     return f"session:{access_key}" if security_token else access_key
 
 

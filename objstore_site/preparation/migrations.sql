@@ -718,6 +718,10 @@ CREATE OR REPLACE TRIGGER revise_segment_buckets AFTER INSERT OR DELETE OR UPDAT
 -- migration buckets.0012_needs_lease
 ALTER TABLE "bucket" ADD COLUMN "needs_lease" boolean NULL;
 
+-- migration buckets.0013_iceberg
+ALTER TABLE "bucket_document" DROP CONSTRAINT "bucket_document_kind";
+ALTER TABLE "bucket_document" ADD CONSTRAINT "bucket_document_kind" CHECK ("kind" IN ('accelerate', 'acl', 'analytics', 'cell_role', 'container_acl', 'container_metadata', 'cors', 'encryption', 'iceberg', 'intelligent_tiering', 'inventory', 'lifecycle', 'logging', 'metrics', 'notification', 'object_lock', 'ownership', 'policy', 'public_access', 'replication', 'request_payment', 'tagging', 'version_retention', 'website'));
+
 -- migration cdn.0001_initial
 CREATE TABLE "cdn" ("id" uuid NOT NULL PRIMARY KEY, "name" text NOT NULL UNIQUE, "kind" text NOT NULL, "urls" jsonb NOT NULL, "resource_id" text NOT NULL, "domain" text NOT NULL, "scheme" text NOT NULL, "port" integer NULL, "secret" bytea NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "tenant_id" uuid NULL);
 CREATE TABLE "cdn_attachment" ("bucket_id" uuid NOT NULL PRIMARY KEY, "bucket" text NOT NULL, "host" text NOT NULL UNIQUE, "ttl_s" integer NOT NULL, "cdn_id" uuid NOT NULL);

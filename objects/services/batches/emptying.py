@@ -94,7 +94,10 @@ async def check(store: Store, who: Requester, name: str) -> BucketView:
     """Require the right to list all that the bucket holds. Each deletion has its own check."""
     bucket = (await authorization.find(store, who, name)).bucket
     operation = history.LIST_VERSIONS if bucket and bucket.versioning else "ListObjects"
-    return (await authorize_listing(store, who, operation, name, ""))[1]
+    _, bucket = await authorize_listing(store, who, operation, name, "")
+    if bucket.plan.is_warehouse:
+        raise InvalidRequest("Turn off the bucket's Iceberg catalog before you empty it.")
+    return bucket
 
 
 async def contents(store: Store, who: Requester, name: str) -> Contents:

@@ -45,6 +45,8 @@ async def delete_with_contents(store: Store, who: Requester, name: str) -> None:
 async def _authorize(store: Store, who: Requester, name: str) -> BucketView:
     bucket = (await authorization.authorize(store, who, "ForceDeleteBucket", name)).bucket
     assert bucket is not None
+    if bucket.plan.is_warehouse:
+        raise InvalidBucketState("Turn off the bucket's Iceberg catalog first.", bucket_name=name)
     if bucket.object_lock or ReplicationConfiguration.KIND in bucket.documents:
         raise InvalidBucketState(
             "A bucket with object lock or replication rules cannot be deleted by force.",

@@ -16,6 +16,7 @@ from uuid import UUID
 import orjson
 from django.db import transaction
 
+from buckets.configuration.iceberg import CATALOG_PREFIX
 from objects.engine.paging import bounds
 from objects.maintenance.indexes import BY_AGE, DAY, SINCE, STATE
 from objects.services.lifecycle.actions import Action
@@ -36,6 +37,9 @@ _STATES = {
     "transition_noncurrent": "n",
 }
 _SAME_KEY = "FROM version o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
+_IS_WAREHOUSE = (
+    "EXISTS (SELECT FROM bucket_document WHERE (bucket_id, kind) = (%(bucket)s, 'iceberg'))"
+)
 _IS_DUE = f"""(
     {STATE} = %(state)s AND {SINCE} < %(cutoff)s AND starts_with(key, %(prefix)s)
     AND tags @> %(tags)s::jsonb AND size > %(above)s AND size < %(below)s
@@ -45,6 +49,12 @@ _IS_DUE = f"""(
     ELSE coalesce(replication, '') NOT IN ('PENDING', 'FAILED')
         AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
     END
+    -- A warehouse refuses expiry rules, but a merge of two histories can give it one.
+    AND (NOT {_IS_WAREHOUSE} OR CASE WHEN %(state)s = 'c'
+        THEN %(moves)s AND NOT starts_with(key, '{CATALOG_PREFIX}')
+            AND strpos(key, '/metadata/') = 0
+        -- A standby must get the catalog's next version before it loses this one.
+        ELSE NOT starts_with(key, '{CATALOG_PREFIX}') OR {SINCE} < now() - interval '1 day' END)
     AND (%(state)s <> 'm' OR NOT EXISTS (SELECT {_SAME_KEY} AND o.rank > v.rank OFFSET 0))
     AND (%(keep)s = 0 OR EXISTS (SELECT {_SAME_KEY} AND o.rank < v.rank OFFSET %(keep)s))
 )"""

@@ -11,7 +11,7 @@ from objstore_core.base.errors import MalformedPolicy, MalformedPolicyDocument
 from objstore_core.tenants.policy.conditions import parse_conditions
 from objstore_core.tenants.policy.patterns import Patterns
 from objstore_core.tenants.policy.statements import EVERYONE, Decision, Policy, Statement
-from objstore_core.tenants.policy.vocabulary import ACTIONS
+from objstore_core.tenants.policy.vocabulary import ACTIONS, TABLE_ACTIONS
 
 VERSIONS = ("2012-10-17", "2008-10-17")
 MAX_POLICY_BYTES = 20 << 10
@@ -212,7 +212,7 @@ def _check_elements(given: _Document, known: set[str]) -> None:
 
 
 def _check_action(action: str) -> None:
-    if not any(map(Patterns([action], ignore_case=True).matches, ACTIONS)):
+    if not any(map(Patterns([action], ignore_case=True).matches, (*ACTIONS, *TABLE_ACTIONS))):
         raise ValueError(f"unknown action {action!r}")
 
 

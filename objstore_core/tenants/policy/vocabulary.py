@@ -96,6 +96,19 @@ TaskPolicyArn TransitiveTagKeys
 CLAIMS = ("amr", "aud", "azp", "email", "groups", "preferred_username", "sub")
 
 ACTIONS = frozenset(f"s3:{name}" for name in (*_ACTIONS.split(), *_MINIO_ACTIONS.split()))
+# Each action of the Iceberg catalog, and the S3 operation that amounts to it on the files.
+TABLE_ACTIONS = {
+    "s3tables:CreateNamespace": "PutObject",
+    "s3tables:CreateTable": "PutObject",
+    "s3tables:DeleteNamespace": "DeleteObject",
+    "s3tables:DeleteTable": "DeleteObject",
+    "s3tables:GetNamespace": "ListObjects",
+    "s3tables:GetTableData": "GetObject",
+    "s3tables:ListNamespaces": "ListObjects",
+    "s3tables:ListTables": "ListObjects",
+    "s3tables:PutTableData": "PutObject",
+    "s3tables:RenameTable": "DeleteObject",
+}
 _SERVICES = {"aws": _GLOBAL_KEYS, "s3": _S3_KEYS, "iam": _IAM_KEYS, "sts": _STS_KEYS}
 _KEYS = frozenset(
     f"{service}:{name.lower()}" for service, names in _SERVICES.items() for name in names.split()

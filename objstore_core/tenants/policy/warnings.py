@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from objstore_core.tenants.policy.parser import ARN_PREFIX
 from objstore_core.tenants.policy.patterns import Patterns
 from objstore_core.tenants.policy.statements import EVERYONE, Policy, Statement
-from objstore_core.tenants.policy.vocabulary import ACTIONS
+from objstore_core.tenants.policy.vocabulary import ACTIONS, TABLE_ACTIONS
 
 _OBJECT_ACTION = re.compile(
     r"s3:((Get|Put|Delete|Restore|Update)?Object|Replicate|Bypass|InitiateReplication"
@@ -80,14 +80,14 @@ def _about_principals(statement: Statement, exists: Callable[[str], bool]) -> It
 @lru_cache(maxsize=512)
 def _kinds_for(pattern: str) -> frozenset[str]:
     """The kinds of resource that the matching actions apply to."""
-    matching = filter(Patterns([pattern], ignore_case=True).matches, ACTIONS)
+    matching = filter(Patterns([pattern], ignore_case=True).matches, (*ACTIONS, *TABLE_ACTIONS))
     return frozenset(map(_kind_of_action, matching))
 
 
 def _kind_of_action(action: str) -> str:
     if action in _ACCOUNT_ACTIONS:
         return "account"
-    return "object" if _OBJECT_ACTION.match(action) else "bucket"
+    return "object" if _OBJECT_ACTION.match(action) or action in TABLE_ACTIONS else "bucket"
 
 
 def _kinds_of(resource: str) -> set[str]:

@@ -8,6 +8,13 @@ DECLARE
     own_id text := split_part(credential, ':', 2);
     acts_as uuid;
 BEGIN
+    -- The credentials of an Iceberg table stand and fall with those that they came from.
+    IF starts_with(credential, 'session:table:') THEN
+        credential := coalesce(substring(credential FROM '^session:table:[^:]*:[^:]*:(.*)$'), '');
+        RETURN QUERY SELECT k.revision, k.user_id, k.enabled, k.expires_at, NULL::text
+                     FROM access_key k WHERE k.id = credential;
+        own_id := split_part(credential, ':', 2);
+    END IF;
     IF starts_with(credential, 'session:') THEN
         RETURN QUERY SELECT * FROM session_credential(substr(credential, 9));
         RETURN;
