@@ -69,6 +69,7 @@ nav:
       - events.md
       - brokers.md
       - select.md
+      - iceberg.md
       - graphql.md
       - swift.md
       - websites.md
@@ -126,6 +127,7 @@ nav:
           - formats/backup.md
           - formats/remote-tier.md
           - formats/swift.md
+          - formats/iceberg.md
           - formats/node-protocol.md
           - formats/cluster.md
           - formats/replication.md

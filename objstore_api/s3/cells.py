@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from objstore_api.s3 import edge
+from objstore_api.s3.iceberg import entry as iceberg
 from objstore_api.s3.matching import is_ignored
 from objstore_api.s3.minio import routes as minio_routes
 from objstore_api.s3.minio.admin import calls as minio_calls
@@ -95,6 +96,8 @@ class S3Routing:
             reply = query_wire.error_reply(error, "iam", request_id)
         elif minio_routes.is_admin(scope["raw_path"]) and self._is_minios(scope):
             reply = minio_error_reply(error, request_id)
+        elif self._is_icebergs(scope):
+            reply = iceberg.error_reply(scope["method"], scope["raw_path"], error)
         else:
             reply = error_reply(
                 error,
@@ -108,6 +111,12 @@ class S3Routing:
         await send(
             {"type": "http.response.body", "body": b"" if scope["method"] == "HEAD" else reply.body}
         )
+
+    def _is_icebergs(self, scope: Scope) -> bool:
+        if not scope["raw_path"].startswith(iceberg.PREFIX):
+            return False
+        host = dict(scope["headers"]).get(b"host", b"").decode("latin-1").strip()
+        return not (self._websites.bucket(host) or self._hosts.bucket(host))
 
     def _is_minios(self, scope: Scope) -> bool:
         """Whether the request is for one of MinIO's routes, and not for a bucket named `minio`."""
@@ -137,6 +146,8 @@ class S3Routing:
             self._by_host[raw_host] = site or hosted
         if site is not None:
             return site, ""
+        if self._is_icebergs(scope):
+            return iceberg.warehouse_of(path, scope["query_string"]), ""
         if path.startswith(target.CONTROL_TAGS) and b"x-amz-account-id" in headers:
             return target.bucket_of_arn(path), ""
         return target.split_path(path, hosted)

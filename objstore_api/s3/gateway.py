@@ -27,6 +27,7 @@ from objstore_api.s3 import caching, edge, probes
 from objstore_api.s3.auth.gate import Gate
 from objstore_api.s3.auth.judgement import let_go, reconsider
 from objstore_api.s3.handlers import absent, cors
+from objstore_api.s3.iceberg import entry as iceberg
 from objstore_api.s3.matching import is_ignored, match
 from objstore_api.s3.minio import health as minio_health
 from objstore_api.s3.minio import refusals
@@ -70,6 +71,7 @@ Send = Callable[[dict[str, Any]], Awaitable[None]]
 # What an error's answer reads away first, so that a client still sending gets to see it.
 _DRAIN_BYTES = 16 << 20
 _DRAIN_S = 5.0
+_PREFIXES = (minio_routes.PREFIX, iceberg.PREFIX)
 _CLOSE: Header = (b"connection", b"close")
 
 
@@ -237,8 +239,11 @@ class Gateway:
             call.operation, call.bucket = website.OPERATION, site
             return
         host_bucket = self._hosts.bucket(host)
-        is_under_prefix = call.raw_path.startswith(minio_routes.PREFIX)
-        is_minio_path = is_under_prefix and self._has_minio_routes and host_bucket is None
+        is_under_prefix = call.raw_path.startswith(_PREFIXES) and host_bucket is None
+        if is_under_prefix and call.raw_path.startswith(iceberg.PREFIX):
+            call.operation = iceberg.OPERATION
+            return
+        is_minio_path = is_under_prefix and self._has_minio_routes
         if is_minio_path and minio_routes.is_admin(call.raw_path):
             call.operation = minio_admin.OPERATION  # which parses the query: its names can repeat
             return
@@ -276,6 +281,8 @@ class Gateway:
             return query_api.error_reply(call, error)
         if call.operation.handler is minio_admin.serve:
             return minio_admin.error_reply(call, error)
+        if call.operation.handler is iceberg.serve:
+            return iceberg.error_reply(call.method, call.raw_path, error)
         return error_reply(
             error,
             resource=call.resource,

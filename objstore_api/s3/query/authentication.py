@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from functools import partial
 from hashlib import sha256
+from urllib.parse import quote
 
 from objects.metadata.found import Question
 from objects.services.admission import check_standing
@@ -27,10 +29,13 @@ from objstore_core.tenants.principal import (
 )
 
 
-async def authenticate(call: Call, store: Store, service: str, body: bytes) -> Caller:
-    """The signature must cover the body. Any region is accepted, since IAM has none."""
+async def authenticate(call: Call, store: Store, service: str | None, body: bytes) -> Caller:
+    """The signature must cover the body. Any region is accepted, since IAM has none.
+
+    Without a `service`, any is accepted.
+    """
     claim = _claim(call, store.config.s3.max_skew_s)
-    if claim.service != service:
+    if service not in (None, claim.service):
         raise SignatureDoesNotMatch(f"The credential must be scoped to the service {service}.")
     if not is_access_key(claim.access_key):
         raise InvalidClientTokenId()
@@ -40,15 +45,21 @@ async def authenticate(call: Call, store: Store, service: str, body: bytes) -> C
     caller = call.found.caller
     if caller is None:
         raise InvalidClientTokenId()
-    sigv4.verify(
+    verify = partial(
+        sigv4.verify,
         claim,
         caller.secret,
         method=call.method,
-        raw_path=call.raw_path,
         raw_query=call.raw_query,
         headers=as_sent(call.raw_headers),
         payload_hash=sha256(body).hexdigest(),
     )
+    try:
+        verify(raw_path=call.raw_path)
+    except SignatureDoesNotMatch:
+        if service is not None:
+            raise
+        verify(raw_path=quote(call.raw_path).encode())  # all services but S3 escape it again
     try:
         check_security_token(caller, token)
     except InvalidToken:

@@ -60,6 +60,8 @@ def _operation(call: Call) -> str:
     operation = call.operation
     if operation.name == "Website":
         return f"WEBSITE.{call.method}.OBJECT"
+    if operation.name.startswith("Iceberg"):
+        return f"ICEBERG.{call.method}.{operation.name.removeprefix('Iceberg').upper()}"
     if operation.name in _OPERATIONS:
         return _OPERATIONS[operation.name]
     subresource = next((name for name in operation.query if name != "versionId"), operation.level)

@@ -26,6 +26,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.kms.models import KmsKey
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import (
+    catalog_order,
     copies,
     data,
     items,
@@ -118,6 +119,8 @@ class Sender:
         """Whether it was all that was due."""
         due = self.pending.filter(Q(retry_at=None) | Q(retry_at__lte=clock.now())).order_by("id")
         candidates, batch, size = list(due[: BATCH_ITEMS + 1]), [], 0
+        if any(map(catalog_order.is_catalog, candidates)):
+            candidates = list(due.exclude(catalog_order.held_back(self.mirror))[: BATCH_ITEMS + 1])
         if any(item.kind == PendingItem.SETTINGS for item in candidates):
             self.begin()
         candidates = [item for item in candidates if item.kind != PendingItem.SETTINGS]
@@ -125,9 +128,11 @@ class Sender:
             if size < BATCH_BYTES:
                 batch.append(item)
                 size += item.size
-        if batch:
-            self._send(batch)
-        return len(batch) == len(candidates)
+        left = len(candidates)
+        for part in filter(None, catalog_order.rounds(self.mirror, batch)):
+            self._send(part)
+            left -= len(part)
+        return not left
 
     def add(self, kind: str, entries: Iterable[tuple[str, str, int]]) -> None:
         """Make items pending, each given as id, key and size."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from typing import Any
+from uuid import UUID
 
 from django.core.management.base import CommandError
 from django.db import transaction
 
 from buckets import control, directory
+from buckets.configuration.iceberg import IcebergCatalog
 from buckets.management import protection
 from buckets.models import FAST, STRICT, Bucket, NamespaceEntry
 from objstore_core.base.config import config
@@ -60,6 +62,13 @@ class Command(NounCommand):
         )
         protection.add_options(setting)
         limit_options.add_options(setting)
+        for parser in (create, setting):
+            parser.add_argument(
+                "--iceberg",
+                choices=("on", "off"),
+                type=str.lower,
+                help="Serve the bucket as a warehouse of the Iceberg REST catalog.",
+            )
         setting.add_argument(
             "--standby", metavar="CELL", help="Keep a copy in this cell of the namespace; or none."
         )
@@ -90,6 +99,7 @@ class Command(NounCommand):
             actor=ACTOR,
         )
         protection.apply(options["name"], options)
+        _set_iceberg(created.id, options)
         control.set_limits(created.id, limit_options.changes(options), actor=ACTOR)
         return _details(options["name"])
 
@@ -156,18 +166,27 @@ class Command(NounCommand):
         if given:
             control.set_durability(bucket.id, **given, actor=ACTOR)
         protection.apply(bucket.name, options)
+        _set_iceberg(bucket.id, options)
         control.set_limits(bucket.id, new_limits, actor=ACTOR)
         return _details(bucket.name)
 
     def has_settings(self, options: Options) -> bool:
-        names = ("storage_policy", "ack", *protection.OPTIONS)
-        return any(options[name] for name in names) or bool(limit_options.changes(options))
+        names = ("storage_policy", "ack", "iceberg", *protection.OPTIONS)
+        return any(options.get(name) for name in names) or bool(limit_options.changes(options))
+
+
+def _set_iceberg(bucket_id: UUID, options: Options) -> None:
+    if options.get("iceberg") == "on":
+        control.configure(bucket_id, IcebergCatalog(), actor=ACTOR)
+    elif options.get("iceberg") == "off":
+        control.delete_document(bucket_id, IcebergCatalog.KIND, actor=ACTOR)
 
 
 def _details(name: str) -> dict[str, Any]:
     bucket = _find(name)
     follows = {"follows_default": bool(bucket.follows_default)}
-    return _line(bucket) | follows | protection.describe(name) | limits.describe(bucket)
+    iceberg = {"iceberg": bucket.documents.filter(kind=IcebergCatalog.KIND).exists()}
+    return _line(bucket) | follows | protection.describe(name) | iceberg | limits.describe(bucket)
 
 
 def _find(name: str) -> Bucket:

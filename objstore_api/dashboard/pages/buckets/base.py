@@ -25,6 +25,7 @@ from objstore_core.tenants.models import Role
 # The label of each page, and the actions of which a user needs one to see its tab.
 TAB_GROUPS = {
     "Objects": {"objects": ("Objects", "")},
+    "Tables": {"iceberg": ("Tables", "GetBucketPolicy")},
     "Sharing": {
         "connect": ("Connect", ""),
         "policy": ("Policy", "GetBucketPolicy"),
@@ -117,10 +118,17 @@ class BucketPage(PageView):
         is_own = bucket is not None and bucket.tenant_id == self.tenant.id
         return is_own and Role.TENANT_ADMIN in self.identity.roles
 
+    @property
+    def is_warehouse(self) -> bool:
+        bucket = self.capabilities.found.bucket
+        return bucket is not None and bucket.plan.is_warehouse
+
     def _tabs(self) -> dict[str, list[Tab]]:
         def is_offered(name: str, actions: str) -> bool:
             if name in _ADMIN_TABS:
                 return self.is_admin
+            if name == "iceberg" and self.is_warehouse:
+                return True
             return not actions or any(self.may(f"s3:{one}") for one in actions.split())
 
         groups = {

@@ -29,6 +29,7 @@ _ACTIONS = {
     "cdn": "PutBucketWebsite",
     "cors": "PutBucketCORS",
     "encryption": "PutEncryptionConfiguration",
+    "iceberg": "PutBucketPolicy",
     "intelligent-tiering": "PutIntelligentTieringConfiguration",
     "inventory": "PutInventoryConfiguration",
     "lifecycle": "PutLifecycleConfiguration",

@@ -16,6 +16,7 @@ from tests.support.cells import (
     wait_for_standby,
     wait_until_connected,
 )
+from tests.support.iceberg import catalog_at, ids, new_warehouse, rows
 
 pytestmark = pytest.mark.cluster
 
@@ -42,8 +43,11 @@ def test_a_restore_takes_back_only_what_no_other_cell_has_a_part_in(east, west):
     erased = put(east, shared, "erased")
     for bucket in (alone, leaving, arriving):
         put(east, bucket, "k", b"before")
+    lakes = [new_warehouse(east, east.bucket()), new_warehouse(east, protected(east, west))]
     moment = east.back_up()
 
+    for lake in lakes:
+        catalog_at(east, lake).load_table("sales.orders").append(rows(2))
     put(east, alone, "k", b"after")
     put(east, shared, "later")
     east.s3.delete_object(Bucket=shared, Key="erased", VersionId=erased)
@@ -61,6 +65,8 @@ def test_a_restore_takes_back_only_what_no_other_cell_has_a_part_in(east, west):
     assert not east.has_copy(leaving)
     wait_for_standby(shared, east, west)
     assert keys_of(east, shared) == ["later"]
+    wait_for_standby(lakes[1], east, west)
+    assert [ids(catalog_at(east, lake), "sales.orders") for lake in lakes] == [[1], [1, 2]]
     assert read(tenant, ledger, "k") == b"data"
     for cell in (east, west):
         assert error_code(cell.client(*key).list_buckets) == "InvalidAccessKeyId"

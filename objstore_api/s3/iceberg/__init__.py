@@ -1,0 +1,1 @@
+"""Apache Iceberg's REST catalog protocol."""

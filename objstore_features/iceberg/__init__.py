@@ -1,0 +1,1 @@
+"""The Iceberg catalog of a bucket."""

@@ -1,0 +1,45 @@
+"""An Iceberg catalog must reach a copy after the files that it points to."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from django.db.models import Min, Q, QuerySet
+
+from buckets.configuration.iceberg import CATALOG_PREFIX
+from objstore_features.namespace.models import Mirror, PendingItem
+
+_IS_CATALOG = Q(key__startswith=CATALOG_PREFIX)
+
+
+def is_catalog(item: PendingItem) -> bool:
+    return item.key.startswith(CATALOG_PREFIX)
+
+
+def held_back(mirror: Mirror) -> Q:
+    """The items that wait for a comparison to find all files, or for a file that has failed."""
+    comparing = Mirror.objects.filter(pk=mirror.pk, scan__has_key="key")
+    if comparing.exclude(state=Mirror.State.VERIFYING).exists():
+        return _IS_CATALOG
+    failed = _files(mirror).exclude(last_error="").aggregate(first=Min("id"))["first"]
+    return Q(pk__in=()) if failed is None else _IS_CATALOG & Q(id__gt=failed)
+
+
+def rounds(mirror: Mirror, batch: list[PendingItem]) -> Iterator[list[PendingItem]]:
+    """The parts of a batch, each of which must have been sent before the next is asked for."""
+    catalogs = [item for item in batch if is_catalog(item)]
+    if not catalogs:
+        yield batch
+        return
+    others = [item for item in batch if not is_catalog(item)]
+    # Items without bytes include the deletes of files that only the former catalog needs.
+    later = [item for item in others if item.id > catalogs[0].id and not item.size]
+    yield [item for item in others if item not in later]
+    unsent = _files(mirror).exclude(id__in=[item.id for item in later])
+    first = unsent.aggregate(first=Min("id"))["first"]
+    yield [item for item in catalogs if first is None or item.id < first]
+    yield later
+
+
+def _files(mirror: Mirror) -> QuerySet[PendingItem]:
+    return PendingItem.objects.filter(mirror=mirror, kind=PendingItem.VERSION).exclude(_IS_CATALOG)
