@@ -73,7 +73,7 @@ def update(
         if not (is_new_ref and (base is None or requirement.ref not in base.refs)):
             requirement.validate(base)
     start = _empty(location, wanted) if base is None else base
-    wanted = _without_repeats(start, wanted)
+    wanted = _without_repeats(start, _with_free_schema_ids(start, wanted))
     _check_updates(start, wanted, is_new=base is None)
     try:
         metadata = changes.update_table_metadata(
@@ -89,6 +89,22 @@ def _empty(location: str, updates: list[Any]) -> TableMetadata:
     if versions[:1] == [1]:
         return TableMetadataV1.model_construct(location=location, last_column_id=0, schema=Schema())
     return TableMetadataV2.model_construct(location=location, last_column_id=0)
+
+
+def _with_free_schema_ids(base: TableMetadata, updates: list[Any]) -> list[Any]:
+    """A client that never names a new schema by its id can leave the id to the server."""
+    known, result = {one.schema_id: one for one in base.schemas}, []
+    named = {getattr(getattr(one, "snapshot", one), "schema_id", None) for one in updates}
+    for one in updates:
+        if one.action != "add-schema":
+            result.append(one)
+            continue
+        schema = one.schema_
+        if known.get(schema.schema_id, schema) != schema and schema.schema_id not in named:
+            schema = Schema.model_validate(schema.model_dump() | {"schema-id": max(known) + 1})
+        known.setdefault(schema.schema_id, schema)
+        result.append(one.model_copy(update={"schema_": schema}))
+    return result
 
 
 def _without_repeats(base: TableMetadata, updates: list[Any]) -> list[Any]:

@@ -84,6 +84,20 @@ def test_a_transaction_changes_all_of_its_tables_or_none(catalog, orders, rest, 
     assert items.refresh().properties == orders.refresh().properties == {"a": "b"}
 
 
+def test_a_new_schema_gets_a_free_id_unless_the_client_relies_on_its_own(orders, rest):
+    renamed = {"type": "struct", "fields": [COLUMNS["fields"][0] | {"name": "number"}]}
+    for named, status in ((0, 409), (-1, 200)):
+        select = {"action": "set-current-schema", "schema-id": named}
+        rest(
+            "POST",
+            ORDERS,
+            {"updates": [{"action": "add-schema", "schema": renamed}, select]},
+            status,
+        )
+
+    assert (orders.refresh().schema().schema_id, orders.schema().column_names) == (1, ["number"])
+
+
 def test_a_view_keeps_its_versions_and_shares_its_names_with_tables(catalog, rest):
     def version(sql):
         texts = [{"type": "sql", "sql": sql, "dialect": "spark"}]
