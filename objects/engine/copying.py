@@ -83,7 +83,7 @@ async def copy(
     row = Row("put", target, key, made, conditions=draft.conditions.as_json())
     wanted = data_keys.choose(store, bucket, draft.encryption)
     if (
-        _has_protection(version.encryption, wanted, source_key)
+        has_protection(version.encryption, wanted, source_key)
         and _may_share(version, made["storage_policy"], 0, version.stored_size)
         and _has(version, checksum_algorithm)
     ):
@@ -198,7 +198,7 @@ class PlannedCopy:
         made = described(new_id(), target, key, draft)
         self._wanted = data_keys.choose(store, bucket, draft.encryption)
         self._assembled, self._headers = assembled, draft.headers
-        self._keeps_bytes = assembled is None and _has_protection(
+        self._keeps_bytes = assembled is None and has_protection(
             version.encryption, self._wanted, None
         )
         self.shares_bytes = (
@@ -249,7 +249,7 @@ def _is_shareable(version: VersionView) -> bool:
     return version.tiering.is_local and bool(version.locations or not version.size)
 
 
-def _has_protection(
+def has_protection(
     source: Envelope | None, wanted: EncryptionRequest | None, source_key: bytes | None
 ) -> bool:
     """Whether the source's stored bytes are already protected as the copy must be."""

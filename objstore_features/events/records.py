@@ -20,6 +20,8 @@ _CREATED_BY = {
     "PostObject": "Post",
     "RenameObject": "Copy",
     "UpdateObject": "Copy",
+    "post_folder_rename": "Copy",
+    "post_object_rename": "Copy",
     "put_object_metadata": "Copy",
 }
 _MOVES = {

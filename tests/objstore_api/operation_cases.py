@@ -206,6 +206,8 @@ OBJECTS = [
           "copy", bucket="{free}", dest_bucket="{bucket}", dest_key="new"),
     Case("RenameObject", "s3", "PUT /{bucket}/new?renameObject=", "PutObject PutObjectTagging",
          RENAMED, headers={"x-amz-rename-source": "k"} | ONCE, granted="k"),
+    Case("RenameObject", "rest", "POST buckets/{bucket}/rename", "PutObject PutObjectTagging",
+         RENAMED, {"key": "k", "dest_key": "new", "overwrite": False}, granted="k"),
     Case("CopySource", "s3", "PUT /{free}/new", f"{GET} GetObjectTagging", OLD,
          headers={"x-amz-copy-source": "{bucket}/k"} | NEW),
     Case("CopySource", "s3", "PUT /{free}/new", f"{GET_BY_ID} GetObjectVersionTagging", OLD | NAMED,

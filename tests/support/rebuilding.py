@@ -15,6 +15,7 @@ from buckets import control
 from objects.engine import copying as copy
 from objects.engine.amending import amend
 from objects.services.multipart_uploads import multipart
+from objects.services.versions.rename import rename
 from objects.values.draft import UNCONDITIONAL, Draft
 from objstore_core.base.io.streams import Whole
 from objstore_core.base.names import new_id
@@ -100,7 +101,13 @@ class Story:
         for _ in range(steps):
             step = self._chance.choices(
                 [
-                    *(self._put, self._delete, self._delete_version, self._tag, self._copy),
+                    *(
+                        self._put,
+                        self._delete,
+                        self._delete_version,
+                        self._tag,
+                        self._copy_and_rename,
+                    ),
                     *(self._begin, self._send, self._complete, self._abort, self._configure),
                 ],
                 [12, 3, 5, 3, 2, 3, 5, 2, 1, 1],
@@ -130,13 +137,14 @@ class Story:
         if found.version is not None and not found.version.is_marker:
             await amend(self._space.store, found, key, {"tags": {"t": str(self._chance.random())}})
 
-    async def _copy(self) -> None:
+    async def _copy_and_rename(self) -> None:
         source = await self._space.look(self._key(), wants_version=True)
         if source.version is None or source.version.is_marker:
             return
         target, key = await self._space.look(wants_version=False), self._key()
-        written = await copy.copy(self._space.store, source, target, key, Draft())
-        self._remember(key, written.version_id)
+        await copy.copy(self._space.store, source, target, "copied", Draft())
+        renamed = await rename(self._space.store, *acting(target), "copied", key)
+        self._remember(key, renamed.version_id)
 
     async def _begin(self) -> None:
         found, key = await self._space.look(wants_version=False), self._key()

@@ -15,7 +15,8 @@ from functools import partial
 from typing import TypeVar
 
 from objects.access.requester import Requester
-from objects.metadata.commits import Outcome
+from objects.engine import renaming
+from objects.metadata.commits import Outcome, Row
 from objects.metadata.outcomes import refusal
 from objects.services import other_cells
 from objects.services.batches import batch_cells, overwrites
@@ -128,7 +129,11 @@ def _check_items(items: Sequence[Item]) -> None:
 async def _run_together(
     store: Store, who: Requester, items: Sequence[Item], concurrency: int, dry_run: bool
 ) -> list[Result]:
-    planner = partial(plan if len(items) == 1 else _plan_without_rewrite, store, who)
+    buckets = {name for item in items for name in (item.bucket, item.destination[0])}
+    may_rename = len(buckets) == 1 and all(item.operation == "move" for item in items)
+    planner = partial(
+        plan if len(items) == 1 else _plan_without_rewrite, store, who, may_rename=may_rename
+    )
     for _ in range(_ATTEMPTS):
         planned = await _map(planner, items, concurrency)
         plans = [one for one in planned if isinstance(one, Plan)]
@@ -137,6 +142,10 @@ async def _run_together(
         if dry_run:
             statuses = ["planned" if one.rows else "unchanged" for one in plans]
             return list(map(Result, items, statuses))
+        if plans[0].rename:
+            if results := await _rename(store, items, plans):
+                return results
+            continue
         await asyncio.gather(*(one.count_read(store) for one in plans))
         outcomes = await _commit(store, plans)
         verdicts = {outcome.outcome for of_item in outcomes for outcome in of_item}
@@ -148,12 +157,35 @@ async def _run_together(
     raise SlowDown()
 
 
-async def _plan_without_rewrite(store: Store, who: Requester, item: Item) -> Plan:
+async def _plan_without_rewrite(
+    store: Store, who: Requester, item: Item, *, may_rename: bool
+) -> Plan:
     """Newly written bytes cannot wait for the other items: their segment closes meanwhile."""
-    planned = await plan(store, who, item)
+    planned = await plan(store, who, item, may_rename=may_rename)
     if planned.copy is not None and not planned.copy.shares_bytes:
         raise InvalidRequest("An atomic batch cannot copy to another storage policy or encryption.")
     return planned
+
+
+async def _rename(
+    store: Store, items: Sequence[Item], plans: Sequence[Plan]
+) -> list[Result] | None:
+    """Commit moves within one bucket. None if they must be planned again."""
+    renames, found = [one.rename for one in plans if one.rename], plans[0].found
+    assert len(renames) == len(plans), "a batch of several items rewrites none"
+    assert found.bucket is not None
+    if any(row.decision != found.decision for one in plans for row in one.rows):
+        return None
+    outcome, place = await renaming.commit(store, renames)
+    if outcome.outcome == "done":
+        return [
+            Result(item, "succeeded", renaming.result(found.bucket, one).version_id)
+            for item, one in zip(items, renames, strict=True)
+        ]
+    if outcome.outcome in ("moved", "closed"):
+        return None
+    error = _refusal(renames[place].put, outcome)
+    return _aborted(items, [error if index == place else None for index in range(len(items))])
 
 
 async def _commit(store: Store, plans: Sequence[Plan]) -> list[list[Outcome]]:
@@ -180,13 +212,17 @@ def _committed(item: Item, planned: Plan, outcomes: list[Outcome]) -> Result:
 
 def _error(planned: Plan, outcomes: list[Outcome]) -> StoreError | None:
     for row, outcome in zip(planned.rows, outcomes, strict=True):
-        if outcome.outcome == "precondition":
-            if row.conditions and "none_match" in row.conditions:
-                return PreconditionFailed(overwrites.TAKEN)
-            return PreconditionFailed("The object was overwritten or deleted meanwhile.")
         if outcome.outcome != "done":
-            return refusal(outcome, row)
+            return _refusal(row, outcome)
     return None
+
+
+def _refusal(row: Row, outcome: Outcome) -> StoreError:
+    if outcome.outcome == "precondition" and row.conditions and "none_match" in row.conditions:
+        return PreconditionFailed(overwrites.TAKEN)
+    if outcome.outcome in ("precondition", "changed"):
+        return PreconditionFailed("The object was overwritten or deleted meanwhile.")
+    return refusal(outcome, row)
 
 
 def _aborted(items: Sequence[Item], errors: Sequence[StoreError | None]) -> list[Result]:

@@ -13,7 +13,10 @@ from objects.access import authorization, copies, grantee_emails
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
-from objects.engine.copying import PlannedCopy
+from objects.encryption import data_keys
+from objects.engine.copying import PlannedCopy, has_protection
+from objects.engine.renaming import PlannedRename
+from objects.engine.writing import described
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
@@ -77,9 +80,12 @@ class Plan:
     copy: PlannedCopy | None = None
     delete: Row | None = None
     source: Found | None = None
+    rename: PlannedRename | None = None
 
     @property
     def rows(self) -> list[Row]:
+        if self.rename:
+            return [self.rename.put, self.rename.delete]
         return ([self.copy.row] if self.copy else []) + ([self.delete] if self.delete else [])
 
     async def count_read(self, store: Store) -> None:
@@ -88,8 +94,11 @@ class Plan:
             await store.reads.record(self.source.bucket, self.source.version)
 
 
-async def plan(store: Store, who: Requester, item: Item) -> Plan:
-    """Raise the error that the item would fail with now, or return its writes."""
+async def plan(store: Store, who: Requester, item: Item, *, may_rename: bool = False) -> Plan:
+    """Raise the error that the item would fail with now, or return its writes.
+
+    `may_rename` is for a move within a bucket, which is a rename unless its bytes must change.
+    """
     validate(item)
     if item.operation == "delete":
         return await _plan_delete(store, who, item)
@@ -123,6 +132,12 @@ async def plan(store: Store, who: Requester, item: Item) -> Plan:
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
+    if may_rename and delete and large is None:
+        wanted = data_keys.choose(store, target.bucket, draft.encryption)
+        if has_protection(version.encryption, wanted, None):
+            made = described(new_id(), target, key, draft)
+            put = Row("put", target, key, made, conditions=draft.conditions.as_json())
+            return Plan(target, rename=PlannedRename(version, put, delete))
     return Plan(
         target,
         PlannedCopy(

@@ -19,7 +19,7 @@ SECTIONS = (
     Section(
         "Objects",
         "Upload, download, list, search, query and share objects.",
-        "objects listing search select presign object_metadata",
+        "objects listing search select presign object_metadata renames",
     ),
     Section("Uploads", "Resumable uploads in parts.", "uploads"),
     Section("Batch operations", "Delete, copy, move or restore many objects.", "batch emptying"),

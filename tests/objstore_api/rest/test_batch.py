@@ -31,14 +31,18 @@ def start(api, operation, bucket, prefix, **more):
 
 
 def before_commit(monkeypatch, interfere):
-    original = Commits.commit_all
+    waiting = [interfere]
 
-    async def commit_all(*args):
-        monkeypatch.setattr(Commits, "commit_all", original)
-        await interfere()
-        return await original(*args)
+    def delayed(original):
+        async def commit(*args):
+            if waiting:
+                await waiting.pop()()
+            return await original(*args)
 
-    monkeypatch.setattr(Commits, "commit_all", commit_all)
+        return commit
+
+    for name in ("commit_all", "commit_renames"):
+        monkeypatch.setattr(Commits, name, delayed(getattr(Commits, name)))
 
 
 def test_items_fail_alone_unless_the_batch_is_atomic(api, other, bucket):

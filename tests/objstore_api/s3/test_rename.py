@@ -4,15 +4,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from objects.access.requester import Requester
 from objects.engine import renaming
 from objects.models import Extent, RemoteCopy, Rename
 from objects.services.versions import rename as service
-from objects.values.client import ClientInfo
 from objstore_core.base.db.pools import Lanes
-from objstore_core.base.errors import StoreError, UnknownOutcome
-from objstore_core.base.io import bridge
+from objstore_core.base.errors import UnknownOutcome
 from objstore_core.django_helpers import statements
+from objstore_features.namespace.mirror.sender import Sender
+from objstore_features.namespace.models import Mirror
 from objstore_features.replication.errors import Refused
 from objstore_features.replication.models import Link
 from objstore_features.replication.targets.local import LocalTarget
@@ -31,13 +30,9 @@ def rename(api, bucket, source="a", key="b", headers=None):
 
 def rename_folder(api, bucket, source="d/", prefix="e/", **options):
     """The number of objects, or the error's code."""
-    who = Requester(api.key.access_key, ClientInfo())
-    try:
-        return bridge.run(
-            service.rename_prefix(api.site.store, who, bucket, source, prefix, **options)
-        )
-    except StoreError as error:
-        return error.code
+    body = {"prefix": source, "dest_prefix": prefix, **options}
+    answer = api.post(f"buckets/{bucket}/rename-folder", body).json()
+    return answer.get("objects") or answer["code"]
 
 
 def stored(bucket, key):
@@ -86,7 +81,8 @@ def test_a_full_bucket_renames_an_object_with_all_it_has(api, s3, versioning, ma
     assert api.s3("GET", f"/{bucket}/a").status == 404
     assert api.s3("PUT", f"/{bucket}/c", b"c").status >= 400
     changes = statements.rows(
-        "SELECT kind, key FROM change WHERE context ->> 0 = 'RenameObject' AND bucket_id = %s ORDER BY seq",
+        "SELECT kind, key FROM change WHERE context ->> 0 = 'RenameObject'"
+        " AND bucket_id = %s ORDER BY seq",
         versions(bucket).first().bucket_id,
     )
     assert changes == [("put", "b"), ("marker" if markers else "delete", "a")]
@@ -317,3 +313,31 @@ def test_a_refused_folder_stays_whole(api, bucket, monkeypatch):
     assert rename_folder(api, bucket) == "InvalidRequest"
     assert contents(api, bucket).keys() == keys
     assert rename_folder(api, bucket, "taken/", "d/", overwrite=True) == 1
+
+
+def test_a_batch_moves_within_a_full_versioned_bucket(api, versioned):
+    put(api, versioned, "a", acl="public-read")
+    statements.changed("UPDATE bucket SET quota_bytes = 1 WHERE name = %s", versioned)
+    item = {"bucket": versioned, "key": "a", "dest_key": "b"}
+    api.post("batch", {"operation": "move", "operations": [item]}, expect=200)
+    assert (contents(api, versioned), stored(versioned, "b")["acl"]) == ({"b": "a"}, None)
+
+
+def test_a_mirror_sends_a_delete_only_after_the_newest_name(api, versioned, monkeypatch):
+    put(api, versioned, "a")
+    rename(api, versioned)
+    rename(api, versioned, "b", "c")
+    marker, sent, errors = versions(versioned).first(), [], ["refused"]
+
+    async def transfer(self, store, rows, uploads, gone):
+        sent.extend(row["key"] for row in rows)
+        return {row["id"]: errors.pop() for row in rows if errors}
+
+    monkeypatch.setattr(Sender, "_transfer", transfer)
+    mirror = Mirror(bucket_id=marker.bucket_id, bucket_name=versioned, uses={})
+    sender = Sender(None, mirror, "other", merges=False)
+    for expected in (["c"], ["c", "c", "a"]):
+        sender.pending.delete()
+        sender.add("version", [(marker.id, "a", 0)])
+        sender.send_batch()
+        assert (sent, sender.pending.exists()) == (expected, "a" not in sent)

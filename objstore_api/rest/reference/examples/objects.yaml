@@ -5,6 +5,8 @@ requests:
   put_object_retention: &retention {mode: GOVERNANCE, retain_until: "2040-01-01T00:00:00Z"}
   post_archive_restore: {key: 2026/cat.jpg, days: 7}
   post_version_restore: {key: 2026/cat.jpg, version_id: 019ca8bb71c07d529a3e5b1f0c6e24d8}
+  post_object_rename: {key: 2026/cat.jpg, dest_key: 2026/kitten.jpg, overwrite: false}
+  post_folder_rename: {prefix: 2026/, dest_prefix: archive/2026/}
   post_batch: {operation: copy, bucket: photos, prefix: 2026/, dest_bucket: photos, dest_prefix: backup/, options: {dry_run: true}}
   post_presign: {bucket: photos, key: 2026/cat.jpg, operation: GET, expires: 3600}
   post_select:
@@ -29,6 +31,7 @@ responses:
   ObjectRetention: *retention
   PartUrl: {part_number: 1, url: "https://s3.example.com/photos/2026/cat.jpg?partNumber=1&uploadId=..."}
   PresignedUrl: {url: "https://s3.example.com/photos/2026/cat.jpg?X-Amz-Signature=...", method: GET}
+  RenamedFolder: {objects: 12}
   RestoredVersion: {new_version_id: 019ca8c2e4107b3f8d61a05c92e7f4b3}
   SearchMatch: {content_type: image/jpeg, metadata: {camera: x100}}
   UploadProgress: &progress

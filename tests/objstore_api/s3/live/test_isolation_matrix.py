@@ -32,6 +32,7 @@ _UNSET = (
     "BucketLifecycleConfiguration",
 )
 OWNER_IS_TOLD = {
+    "RenameObject": {404},  # its source is missing, so that the target stays as it is
     **{
         f"Get{name}": {200, 404}
         for name in ("BucketEncryption", "BucketWebsite", "ObjectRetention", "ObjectLegalHold")

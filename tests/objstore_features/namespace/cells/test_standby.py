@@ -104,6 +104,18 @@ def test_failing_over_and_back_merges_both_histories(east, west):
     assert contents(east, bucket) == merged
 
 
+def test_a_rename_is_forwarded_once_and_reaches_the_standby(east, west):
+    bucket = west.bucket(versioned=True)
+    put(west, bucket, "a", "data")
+    add_standby(bucket, west, east)
+    for cell in (east, west):
+        cell.patient.rename_object(Bucket=bucket, Key="b", RenameSource="a", ClientToken="once")
+    wait_for_standby(bucket, west, east)
+    assert contents(east, bucket) == {"a": ["data"], "b": ["data"]}
+    west.rest("DELETE", f"buckets/{bucket}/standby")
+    east.wait(lambda: not east.has_copy(bucket), "the standby's removal")
+
+
 def test_a_default_gives_each_new_bucket_a_standby_that_goes_with_it(east, west):
     west.rest("PATCH", "namespace/cells/east", json={"default_standby": "auto"})
     try:
