@@ -127,6 +127,17 @@ services:
       OBJSTORE_SWIFT_PORT: "8080"
     ports: ["127.0.0.1:${OBJSTORE_SWIFT_PORT:-8080}:8080"]
 
+  # Off unless you run: docker compose --profile sftp up
+  sftp:
+    <<: *store
+    profiles: [sftp]
+    depends_on: *after-journal
+    command: ["python", "-m", "objstore_site.serve", "sftp", "--with-metrics"]
+    environment:
+      <<: *environment
+      OBJSTORE_SFTP_PORT: "8022"
+    ports: ["127.0.0.1:${OBJSTORE_SFTP_PORT:-8022}:8022"]
+
   # Off unless you run: docker compose --profile cell up
   cell:
     <<: *store
@@ -141,7 +152,7 @@ services:
     command: ["python", "-m", "objstore_site.serve", "console", "--with-metrics"]
     environment:
       <<: *environment
-      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal${OBJSTORE_SWIFT_PORT:+,swift}${OBJSTORE_NAMESPACE_PORT:+,cell}
+      OBJSTORE_METRICS_PEERS: &peers gateway,console,dispatcher,worker,worker-external,worker-journal${OBJSTORE_SWIFT_PORT:+,swift}${OBJSTORE_SFTP_PORT:+,sftp}${OBJSTORE_NAMESPACE_PORT:+,cell}
     ports: ["127.0.0.1:${OBJSTORE_CONSOLE_PORT:-9001}:9001"]
 
   dispatcher:

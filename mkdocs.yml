@@ -72,6 +72,7 @@ nav:
       - iceberg.md
       - graphql.md
       - swift.md
+      - sftp.md
       - websites.md
       - cdn.md
       - A Django example: repository/examples/django_media/README.md

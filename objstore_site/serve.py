@@ -49,6 +49,12 @@ def swift(arguments: argparse.Namespace) -> None:
     _module("processes.gateway").serve_swift(config())
 
 
+def sftp(arguments: argparse.Namespace) -> None:
+    """The SFTP server."""
+    _module("processes.safety").refuse_unsafe_database(config())
+    _module("processes.gateway").serve_sftp(config())
+
+
 def cell(arguments: argparse.Namespace) -> None:
     """The port for other cells of a namespace. It waits until the store has joined one."""
     _module("processes.safety").refuse_unsafe_database(config())
@@ -115,7 +121,7 @@ def metrics(arguments: argparse.Namespace) -> None:
 
 ROLES: dict[str, Callable[[argparse.Namespace], None]] = {
     role.__name__: role
-    for role in (gateway, swift, cell, console, node, worker, dispatcher, beat, metrics)
+    for role in (gateway, swift, sftp, cell, console, node, worker, dispatcher, beat, metrics)
 }
 
 

@@ -235,6 +235,21 @@ class RotationForm(ApiForm):
     )
 
 
+class NewSshKeyForm(ApiForm):
+    title = "Add SSH key"
+
+    user = forms.ModelChoiceField(AccountUser.objects.none())
+    public_key = forms.CharField(
+        widget=forms.Textarea({"rows": 4, "class": "font-monospace", "spellcheck": "false"}),
+        help_text="The contents of an OpenSSH .pub file.",
+    )
+    name = forms.CharField(required=False, help_text="Default: the key's comment.")
+    root = forms.CharField(
+        required=False, help_text="BUCKET or BUCKET/FOLDER. The key reaches nothing outside it."
+    )
+    expires = forms.ChoiceField(choices=_LIFETIMES, required=False)
+
+
 class NewTokenForm(_NewCredentialForm):
     title = "Create token"
     field_order = ("name", "user", "role", "scopes", "buckets")

@@ -19,7 +19,7 @@ from objstore_features.namespace.routing import Destination, router_of
 
 # The first step of the paths whose changes the directory makes, and the exceptions.
 _IDENTITIES = frozenset(
-    {"tenants", "users", "access-keys", "app-keys", "tokens", "console-accounts", "iam",
+    {"tenants", "users", "access-keys", "app-keys", "tokens", "console-accounts", "iam", "ssh-keys",
      "identity-sources", "identity-mappings"}
 )  # fmt: skip
 _LOCAL_TO_A_CELL = frozenset({"tenants/<str:tenant>/drive-group"})

@@ -17,7 +17,8 @@ class RequestContext:
     principal: str = "system"
     request_id: str = ""
     source_address: str = ""
-    # Where the change entered: `s3`, `swift`, `rest`, `graphql`, `console`, `command` or `job`.
+    # Where the change entered: `s3`, `swift`, `sftp`, `rest`, `graphql`, `console`, `command`
+    # or `job`.
     origin: str = ""
 
 

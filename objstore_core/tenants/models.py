@@ -190,6 +190,59 @@ class ApiToken(models.Model):
         return self.name
 
 
+class SshKey(models.Model):
+    """A public key with which a user logs in to SFTP."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    # Without a constraint, so that an earlier release can still delete the user.
+    user = models.ForeignKey(
+        AccountUser, models.CASCADE, related_name="ssh_keys", db_constraint=False
+    )
+    name = models.TextField()
+    public_key = models.TextField()
+    fingerprint = models.TextField()
+    root = models.TextField(blank=True, help_text="The bucket and folder that it is confined to.")
+    revoked = models.BooleanField(default=False)
+    expires_at = models.DateTimeField(null=True, blank=True)
+    revision = models.BigIntegerField(default=0, db_default=0, editable=False)
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "ssh_key"
+        verbose_name = "SSH key"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["fingerprint", "user"], condition=Q(revoked=False), name="ssh_key_once"
+            ),
+            models.UniqueConstraint(
+                fields=["user", "name"], condition=Q(revoked=False), name="ssh_key_name"
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def login(self) -> str:
+        """The user name for an SFTP client."""
+        return f"{self.user.name}@{self.user.tenant.name}"
+
+
+class SshHostKey(models.Model):
+    """A private key of the SFTP server."""
+
+    id = models.TextField(primary_key=True, help_text="The type of key.")
+    secret = sealed(models.BinaryField(editable=False), "ssh-host-key:{}")
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "ssh_host_key"
+        verbose_name = "SSH host key"
+
+    def __str__(self) -> str:
+        return self.id
+
+
 class ConsoleAccount(models.Model):
     """Links a console log-in to a tenant's user. A superuser is an operator without one."""
 

@@ -230,6 +230,11 @@ def token_credential(token_id: UUID, user_id: UUID) -> str:
     return f"token:{token_id}:{user_id}"
 
 
+def ssh_credential(key_id: UUID, user_id: UUID) -> str:
+    """An SSH key acting as its user. Earlier releases reserve this prefix, and refuse the rest."""
+    return f"token:ssh-{key_id}:{user_id}"
+
+
 def console_credential(login_id: int, user_id: UUID) -> str:
     """A console user acting as a tenant's user: the linked one, or any user for an operator."""
     return f"console:{login_id}:{user_id}"

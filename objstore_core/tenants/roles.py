@@ -19,6 +19,7 @@ from objstore_core.tenants.models import (
     Audit,
     ConsoleAccount,
     Role,
+    SshKey,
     Tenant,
 )
 from objstore_core.tenants.principal import console_credential, token_credential
@@ -123,6 +124,9 @@ class Identity:
 
     def keys(self) -> QuerySet[AccessKey]:
         return AccessKey.objects.select_related("user__tenant").filter(user__in=self.users())
+
+    def ssh_keys(self) -> QuerySet[SshKey]:
+        return SshKey.objects.select_related("user__tenant").filter(user__in=self.users())
 
     def tokens(self) -> QuerySet[ApiToken]:
         tokens = ApiToken.objects.select_related("user__tenant")

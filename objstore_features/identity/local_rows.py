@@ -20,6 +20,7 @@ from objstore_core.tenants.iam.actors import lock_tenant
 from objstore_core.tenants.iam.external import ExternalAccount
 from objstore_core.tenants.iam.models import IamSession, Membership
 from objstore_core.tenants.models import AccountUser, ConsoleAccount, Role
+from objstore_features.identity import ssh_keys
 from objstore_features.identity.grants import NO_ROLE, ROLES, Grant
 
 _MAX_STEM_LENGTH = 56
@@ -80,6 +81,8 @@ def disable_keys(account: ExternalAccount) -> None:
     """They stay disabled if the person returns."""
     for key in account.user.keys.filter(enabled=True):
         credentials.disable(key.id, _actor(account))
+    for ssh_key in account.user.ssh_keys.filter(revoked=False):
+        ssh_keys.revoke(_actor(account), ssh_key)
 
 
 def revoke_tokens(account: ExternalAccount, above: str = NO_ROLE) -> None:

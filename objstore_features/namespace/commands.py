@@ -21,9 +21,9 @@ from objstore_features.namespace.transport.calls import operation
 
 _IDENTITY_NOUNS = frozenset(
     {"tenant", "user", "key", "token", "group", "role", "policy", "oidc", "session", "totp",
-     "identity"}
+     "identity", "ssh_key"}
 )  # fmt: skip
-_READING_VERBS = frozenset({"list", "show"})
+_READING_VERBS = frozenset({"list", "show", "host"})
 # These name a bucket with the option `bucket`; `bucket` itself with `name`.
 _BUCKET_NOUNS = frozenset(
     {"website", "lifecycle", "lock", "access_log", "inventory", "replication", "tier", "tiering",

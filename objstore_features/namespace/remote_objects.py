@@ -36,7 +36,7 @@ from objstore_core.base.io.streams import Body
 from objstore_core.base.ranges import ByteRange
 from objstore_features.namespace import membership
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.routing import router_of
+from objstore_features.namespace.routing import isolation_error, router_of
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 from objstore_features.namespace.transport.pool import pool_of
@@ -108,6 +108,17 @@ async def delete_listed(store: Store, who: Requester, cell: str, bucket: str, ke
     await calls.acall(await _membership(store), cell, delete_path.__name__, **arguments)
 
 
+async def call_file_service(
+    store: Store, who: Requester, cell: str, service: str, bucket: str, key: str, arguments: Json
+) -> calls.Response:
+    """`objects.services.files.dispatch.run` at a cell. The argument `body` travels as data."""
+    body = arguments.get("body")
+    sent = {"who": _export(who), "service": service, "bucket": bucket, "key": key}
+    sent["arguments"] = arguments if body is None else arguments | {"body": None}
+    pool = pool_of(await _membership(store), cell)
+    return await calls.request(pool, run_file_service.__name__, sent, body)
+
+
 async def totals(store: Store, homes: Mapping[UUID, str]) -> dict[UUID, dict[str, int]]:
     here = await _membership(store)
 
@@ -167,6 +178,21 @@ async def delete_path(store: Store, _: Body, who: Json, bucket: str, key: str) -
         await updates.delete_listed(store, _import(who), bucket, key)
     else:
         await buckets.delete(store, _import(who), bucket)
+
+
+@operation
+async def run_file_service(
+    store: Store, data: Body, who: Json, service: str, bucket: str, key: str, arguments: Json
+) -> Any:
+    if (here := await _membership(store)).is_isolated:
+        raise isolation_error(here)
+    await _require_home(store, bucket)
+    if "body" in arguments:
+        arguments["body"] = data
+    # By name: a store without SFTP does not load its services.
+    dispatch = import_module("objects.services.files.dispatch")
+    result = await dispatch.run(store, _import(who), service, bucket, key, arguments)
+    return result if isinstance(result, Reading) else msgspec.to_builtins(result)
 
 
 @operation

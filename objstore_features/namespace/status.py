@@ -59,6 +59,7 @@ def own_report() -> dict[str, Any]:
         "is_rejoining": state.is_rejoining,
         "incarnation": incarnation,
         "has_identity_sources": True,  # an earlier release could not copy them
+        "has_ssh_keys": True,
         "copy": {"origin": state.origin, "position": state.position},
         "mark": marks.own(),
     }

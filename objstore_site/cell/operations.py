@@ -45,6 +45,7 @@ _MODULES = (
     "objstore_features.namespace.mirror.receiver",
     "objstore_features.namespace.mirror.settings_merge",
     "objstore_features.namespace.placing",
+    "objstore_features.namespace.remote_logins",
     "objstore_features.namespace.remote_objects",
     "objstore_features.namespace.upkeep",
     "objstore_site.cell.first_credentials",

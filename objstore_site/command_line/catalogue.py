@@ -26,6 +26,7 @@ GROUPS = {
     "Access": {
         "key": "Create, rotate and disable S3 access keys",
         "token": "Create and revoke tokens for the REST API",
+        "ssh_key": "Register and revoke SSH keys for SFTP",
         "tenant": "Manage tenants and their limits",
         "user": "Manage a tenant's users",
         "group": "Manage IAM groups",

@@ -82,6 +82,8 @@ class Plan:
         children = [self._serving("gateway", DOORS, self._independent(), "gateway")]
         if self._has_swift:
             children.append(self._server("swift", self._independent()))
+        if self._config.sftp.port is not None:
+            children.append(self._server("sftp", self._independent()))
         waking = WithSockets(self.fork_server, [end for end, _ in self._wake_ups.values()])
         return [*children, self._serving("dispatcher", DOORS, waking, "dispatcher", "--with-beat")]
 

@@ -18,6 +18,8 @@ def ports(config: Config) -> Iterator[tuple[str, str, int]]:
     yield "OBJSTORE_S3_PORT", config.s3.host, config.s3.port
     if config.swift.port is not None:
         yield "OBJSTORE_SWIFT_PORT", config.swift.host or config.s3.host, config.swift.port
+    if config.sftp.port is not None:
+        yield "OBJSTORE_SFTP_PORT", config.sftp.host or config.s3.host, config.sftp.port
     yield "OBJSTORE_CONSOLE_PORT", config.console.host, config.console.port
     yield "OBJSTORE_METRICS_PORT", config.metrics.host, config.metrics.port
     for number in range(config.cluster.nodes):

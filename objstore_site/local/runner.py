@@ -41,7 +41,7 @@ from objstore_site.local.servers import LocalServers
 from objstore_site.local.terminal import Terminal
 from objstore_site.processes import safety
 from objstore_site.processes.readiness import probe_gateway
-from objstore_site.processes.usable import refuse_unusable_settings
+from objstore_site.processes.usable import refuse_unusable_settings, refuse_unusable_sftp
 from objstore_site.recovery import last_run
 from objstore_site.running import forget_servers, write_servers
 from storage_nodes.node import system_disk
@@ -185,6 +185,7 @@ class Runner:
         former.fork_server.end()
         self.config = replace(current_config(), cluster=self.config.cluster)
         refuse_unusable_settings(self.config)
+        refuse_unusable_sftp(self.config)
         self.plan = Plan(self.config, self.home, self.servers.addresses())
         self.plan.fork_server.begin()
         self.terminal.step("settings", "taken from the cluster")

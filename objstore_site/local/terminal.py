@@ -80,7 +80,7 @@ class Terminal:
             f"""
 objstore is ready after {self._seconds()}.
 
-  S3         {endpoint}{_describe_swift(config, scheme)}
+  S3         {endpoint}{_describe_swift(config, scheme)}{_describe_sftp(config)}
   console    {console}/    user {credentials.get("admin_user") or "admin"}, {password}
   REST API   {console}/api/v1/docs/
   metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
@@ -114,6 +114,13 @@ Ctrl-C stops everything; the next start continues with the same data.
 
     def _seconds(self) -> str:
         return f"{monotonic() - self._began:.1f} s"
+
+
+def _describe_sftp(config: Config) -> str:
+    sftp = config.sftp
+    if sftp.port is None:
+        return ""
+    return f"\n  SFTP       sftp://{reachable(sftp.host or config.s3.host)}:{sftp.port}"
 
 
 def _describe_swift(config: Config, scheme: str) -> str:

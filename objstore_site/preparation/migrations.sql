@@ -5197,3 +5197,11 @@ CREATE INDEX "identity_account_source_id_f22b5e05" ON "identity_account" ("sourc
 -- migration tenants.0012_identity_entry_ids
 ALTER TABLE "identity_account" ADD COLUMN "group_ids" jsonb DEFAULT '[]'::jsonb NOT NULL;
 ALTER TABLE "identity_mapping" ADD COLUMN "entries" jsonb DEFAULT '{}'::jsonb NOT NULL;
+
+-- migration tenants.0013_ssh_keys
+CREATE TABLE "ssh_host_key" ("id" text NOT NULL PRIMARY KEY, "secret" bytea NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
+CREATE TABLE "ssh_key" ("id" uuid NOT NULL PRIMARY KEY, "name" text NOT NULL, "public_key" text NOT NULL, "fingerprint" text NOT NULL, "root" text NOT NULL, "revoked" boolean NOT NULL, "expires_at" timestamp with time zone NULL, "revision" bigint DEFAULT 0 NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "user_id" uuid NOT NULL);
+CREATE INDEX "ssh_host_key_id_ea67301a_like" ON "ssh_host_key" ("id" text_pattern_ops);
+CREATE UNIQUE INDEX "ssh_key_once" ON "ssh_key" ("fingerprint", "user_id") WHERE NOT "revoked";
+CREATE UNIQUE INDEX "ssh_key_name" ON "ssh_key" ("user_id", "name") WHERE NOT "revoked";
+CREATE INDEX "ssh_key_user_id_a45dd129" ON "ssh_key" ("user_id");

@@ -36,6 +36,7 @@ from objstore_core.base.proxies import behind_proxies
 from objstore_core.base.tls import server_context
 from objstore_site.local import privileges
 from objstore_site.processes import listeners
+from objstore_site.processes.usable import refuse_unusable_sftp
 
 log = logging.getLogger("objstore.gateway")
 
@@ -86,6 +87,16 @@ def serve_swift(config: Config) -> None:
         raise ConfigurationError("Set OBJSTORE_SWIFT_PORT to serve the Swift API.")
     host, tls = swift.host or config.s3.host, server_context(config.tls)
     run(config, "objstore_site.swift_asgi", host, swift.port, swift.workers, tls)
+
+
+def serve_sftp(config: Config) -> None:
+    """Serve SFTP until told to stop."""
+    sftp = config.sftp
+    if sftp.port is None:
+        raise ConfigurationError("Set OBJSTORE_SFTP_PORT to serve SFTP.")
+    refuse_unusable_sftp(config)
+    host = sftp.host or config.s3.host
+    run(config, "objstore_site.sftp_app", host, sftp.port, sftp.workers, None)
 
 
 def run(
@@ -267,20 +278,10 @@ async def _release_memory_when_idle() -> None:
         was_busy = is_busy
 
 
-async def _serve(config: Config, listener: _Listener, application: Any) -> int:
-    """Open the store, serve its port, close it again; the exit code."""
-    told = asyncio.Event()
+async def _listen_for_http(
+    config: Config, listener: _Listener, application: Any
+) -> tuple[Connections, list[asyncio.Server]]:
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, told.set)
-    try:
-        await application.open(config)
-    except ConfigurationError as error:
-        log.error("the gateway cannot start: %s", error.message)
-        return _CANNOT_START
-    except Exception:
-        log.exception("the gateway cannot start")
-        return _CANNOT_START
     connections = Connections(
         behind_proxies(application, config.proxy.trusted),
         keep_alive_s=config.s3.keep_alive_s,
@@ -305,6 +306,27 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
         )
         for sock in listener.sockets
     ]
+    return connections, servers
+
+
+async def _serve(config: Config, listener: _Listener, application: Any) -> int:
+    """Open the store, serve its port, close it again; the exit code."""
+    told = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, told.set)
+    try:
+        await application.open(config)
+    except ConfigurationError as error:
+        log.error("the gateway cannot start: %s", error.message)
+        return _CANNOT_START
+    except Exception:
+        log.exception("the gateway cannot start")
+        return _CANNOT_START
+    if hasattr(application, "listen"):  # it has a protocol other than HTTP
+        connections, servers = await application.listen(listener.sockets, listener.idle)
+    else:
+        connections, servers = await _listen_for_http(config, listener, application)
     watching = asyncio.create_task(connections.watch())
     trimming = asyncio.create_task(_release_memory_when_idle())
     broken = asyncio.create_task(application.wait_until_broken())

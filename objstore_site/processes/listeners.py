@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from objstore_core.base.config import Config
+from objstore_core.base.config import Config, Sftp
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
 from objstore_site.running import reachable
@@ -32,8 +32,8 @@ class Listener:
 
 
 def record(config: Config, role: str) -> None:
-    """Note the address of a starting gateway or console, if the home is writable."""
-    if role not in ("gateway", "console"):
+    """Note the address of a starting server, if the home is writable."""
+    if role not in ("gateway", "console", "sftp"):
         return
     settings = config.s3 if role == "gateway" else config.console
     listener = Listener(
@@ -43,6 +43,9 @@ def record(config: Config, role: str) -> None:
         config.s3.url,
         config.s3.region,
     )
+    if role == "sftp":
+        sftp = config.sftp
+        listener = Listener(sftp.host, sftp.port or 0, str(sftp.host_key_file or ""))
     with suppress(OSError):
         _file(config, role).parent.mkdir(parents=True, exist_ok=True)
         replace_durably(_file(config, role), json.dumps(asdict(listener)))
@@ -69,16 +72,25 @@ def as_started(config: Config) -> Config:
     return replace(config, s3=s3, tls=replace(config.tls, cert_file=cert_file))
 
 
+def sftp_as_started(config: Config) -> Sftp:
+    """The SFTP settings with the server's host key file, which it notes as its `cert_file`."""
+    noted = read(config, "sftp")
+    if config.sftp.host_key_file or noted is None or not noted.cert_file:
+        return config.sftp
+    return replace(config.sftp, host_key_file=Path(noted.cert_file))
+
+
 def open_for(config: Config, role: str) -> list[socket.socket]:
-    """The listening sockets of `console`, `swift` or `metrics`."""
+    """The listening sockets of `console`, `swift`, `sftp` or `metrics`."""
     host, port = {
         "console": (config.console.host, config.console.port),
         "swift": (config.swift.host or config.s3.host, config.swift.port or 0),
+        "sftp": (config.sftp.host or config.s3.host, config.sftp.port or 0),
         "metrics": (config.metrics.host, config.metrics.port),
     }[role]
     record(config, role)
     try:
-        if role == "console":
+        if role in ("console", "sftp"):
             return _on_each_address(host, port) + ipv6_sockets(config, port)
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         has_both = role == "metrics" and family == socket.AF_INET6
@@ -103,7 +115,7 @@ def ipv6_sockets(config: Config, port: int) -> list[socket.socket]:
 
     On one socket for both families, policies would see IPv4 clients under IPv6 addresses.
     """
-    services = (config.s3, config.console)
+    services = (config.s3, config.console, config.sftp)
     if not any(one.dual_stack and (one.host, one.port) == ("0.0.0.0", port) for one in services):
         return []
     try:

@@ -6,6 +6,9 @@ Not here: how a value is written (objstore_core.base.config), what must hold of 
 
 from __future__ import annotations
 
+import os
+from importlib.util import find_spec
+
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, InvalidArgument
 from storage_nodes.policy import LARGEST_PACKED, MOST_BESIDE_PAYLOAD, policy
@@ -26,3 +29,13 @@ def refuse_unusable_settings(config: Config) -> None:
             f"OBJSTORE_CODING_SEGMENT_SIZE={coding.segment_size}: a segment must fit the"
             f" largest packed object, {largest} bytes (OBJSTORE_CODING_INLINE_FROM)"
         )
+
+
+def refuse_unusable_sftp(config: Config) -> None:
+    """Raise `ConfigurationError` now for what would fail at the first connection."""
+    if config.sftp.port is None:
+        return
+    if find_spec("asyncssh") is None:
+        raise ConfigurationError("SFTP needs its extra: pip install 'objstore[sftp]'")
+    if (file := config.sftp.host_key_file) and not os.access(file, os.R_OK):
+        raise ConfigurationError(f"The SFTP host key {file} cannot be read.")

@@ -10,6 +10,8 @@ IDENTITIES = (
     "account_user",
     "access_key",
     "api_token",
+    "ssh_key",
+    "ssh_host_key",
     "console_account",
     "iam_group",
     "iam_membership",
@@ -34,5 +36,6 @@ SWITCHES = (
     ("auth_user", "is_active", False),
     ("identity_source", "enabled", False),
     ("kms_key", "enabled", False),
+    ("ssh_key", "revoked", True),
     ("tenant", "suspended", True),
 )

@@ -29,6 +29,7 @@ from objstore_site.server import (
     flags,
     free_ports,
     record,
+    sftp,
     shared_environment,
     variables,
     volume,
@@ -134,6 +135,8 @@ def _translate(arguments: argparse.Namespace, minio: Mapping[str, str]) -> dict[
     given |= _authorities(arguments.certs_dir)
     given |= _address("S3", arguments.address or minio.get("MINIO_ADDRESS"))
     given |= _address("CONSOLE", arguments.console_address or minio.get("MINIO_CONSOLE_ADDRESS"))
+    if options := sftp.options(arguments.sftp):
+        given |= sftp.settings(options) | _address("SFTP", options.get("address", ":8022"))
     if variables.is_off(minio.get("MINIO_BROWSER")):
         given["OBJSTORE_CONSOLE_HOST"] = RawValue("127.0.0.1", "MINIO_BROWSER")
     if arguments.interface and any(one.text == _EVERY_INTERFACE for one in given.values()):
@@ -167,7 +170,7 @@ def _report_ignored(
     skipped: Sequence[Path],
 ) -> None:
     for kind, names in (
-        ("flags", flags.ignored(arguments)),
+        ("flags", [*flags.ignored(arguments), *sftp.ignored(arguments.sftp)]),
         ("variables", variables.ignored(minio)),
     ):
         if names:

@@ -34,9 +34,12 @@ def apply(document: dict[str, Any], arguments: argparse.Namespace, minio: dict[s
     if certificates := _text(document, "certs-dir"):
         arguments.certs_dir = Path(certificates)
     arguments.directories = _directories(document) or arguments.directories
-    for protocol in ("ftp", "sftp"):
-        if protocol in document.get("options", ()):
-            setattr(arguments, protocol, "on")
+    options = document.get("options", ())
+    if "ftp" in options:
+        arguments.ftp = "on"
+    if isinstance(options, dict) and isinstance(sftp := options.get("sftp"), dict):
+        given = [f"{key}={text}" for key in sftp if (text := _text(sftp, key))]
+        arguments.sftp = [*(arguments.sftp or ()), *given]
     if not any(name.startswith(("MINIO_ROOT_USER", "MINIO_ACCESS_KEY")) for name in minio):
         minio |= {
             name: text for key, name in _CREDENTIALS.items() if (text := _text(document, key))

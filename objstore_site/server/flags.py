@@ -10,7 +10,7 @@ from objstore_core.base.settings.flags import settings_parser
 
 SWITCHES_WITHOUT_EFFECT = ("quiet", "anonymous", "json", "compat", "no-compat", "log-compress")
 OPTIONS_WITHOUT_EFFECT = (
-    "ftp", "sftp", "listeners", "interface", "shutdown-timeout", "idle-timeout",
+    "ftp", "listeners", "interface", "shutdown-timeout", "idle-timeout",
     "read-header-timeout", "conn-user-timeout", "dns-cache-ttl", "max-idle-conns-per-host",
     "crossdomain-xml", "memlimit", "send-buf-size", "recv-buf-size", "log-dir", "log-size",
     "log-prefix",
@@ -20,6 +20,7 @@ _NAMES = (
     *_WITHOUT_EFFECT,
     "address",
     "console-address",
+    "sftp",
     "certs-dir",
     "config-dir",
     "config",
@@ -47,6 +48,12 @@ def build_parser() -> argparse.ArgumentParser:
     add("--console-address", help="[HOST]:PORT of the console; default: :9001, or a free port.")
     add("--certs-dir", "-S", type=Path, help="Holds public.crt and private.key.")
     add("--config-dir", "-C", type=Path, help="Its subdirectory certs is the default --certs-dir.")
+    add(
+        "--sftp",
+        action="append",
+        metavar="KEY=VALUE",
+        help="Serve SFTP, with address=[HOST]:PORT, ssh-private-key=FILE or MinIO's other keys.",
+    )
     for name in SWITCHES_WITHOUT_EFFECT:
         add(f"--{name}", action="store_true", help="Accepted, without any effect.")
     for name in OPTIONS_WITHOUT_EFFECT:

@@ -25,7 +25,7 @@ from storage_nodes.node import keyfile
 from storage_nodes.stores.http import HttpNode
 
 _TIMEOUT_S = 8
-_OPTIONAL_ROLES = ("swift", "cell")
+_OPTIONAL_ROLES = ("swift", "sftp", "cell")
 _START = "Start it with `objstore run`, or name another with --home or OBJSTORE_HOME."
 _DOCTOR = "Run `objstore doctor`."
 

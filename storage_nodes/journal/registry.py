@@ -46,6 +46,8 @@ TABLES = (
     Table("account_user"),
     Table("access_key"),
     Table("api_token", secret=("digest",)),
+    Table("ssh_key"),
+    Table("ssh_host_key"),
     Table("console_account"),
     Table("iam_group"),
     Table("iam_membership"),

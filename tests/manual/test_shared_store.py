@@ -28,6 +28,8 @@ pytestmark = [
 def first_terminal():
     with open_terminal() as terminal:
         terminal.store.enable_swift()
+        terminal.store.enable_sftp()
+        terminal.replacements["8022"] = str(terminal.store.sftp_port)
         terminal.getting_started()
         terminal.run(Example("retry", "sh", f"curl -f {terminal.store.swift_url}/ready", None))
         yield terminal

@@ -282,3 +282,14 @@ def test_a_taken_port_is_avoided_unless_it_was_named(start, monkeypatch):
     with socket.create_server(("127.0.0.1", taken)):
         assert start("--console-address", ":0").console.port == others[0]
         assert start("--console-address", f":{taken}").console.port == taken
+
+
+def test_the_sftp_flags_become_settings(start, capsys, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    options = ("ssh-private-key=key", "disable-password-auth=true", "trusted-user-ca-key=ca")
+    sftp = start("-sftp", "address=127.0.0.1:7", *(f"--sftp={one}" for one in options)).sftp
+    assert (sftp.host, sftp.port, sftp.keys_only) == ("127.0.0.1", 7, True)
+    assert sftp.host_key_file == tmp_path / "key"
+    assert "no effect: --sftp=trusted-user-ca-key." in capsys.readouterr().err
+    with pytest.raises(Complaint, match="KEY=VALUE"):
+        start("--sftp=:8022")

@@ -130,7 +130,7 @@ class Cell:
 
 @contextmanager
 def joined_cells(settings=SMALL, names=("east", "west"), before_start=None):
-    """The first holds the directory. The Swift API is on."""
+    """The first holds the directory. Swift and SFTP are on."""
     with ExitStack() as stack:
 
         def start(name):
@@ -140,7 +140,7 @@ def joined_cells(settings=SMALL, names=("east", "west"), before_start=None):
                 "OBJSTORE_NAMESPACE_LEASE_ADDRESS": f"127.0.0.1:{peer_port}",
             }
             store = stack.enter_context(
-                running_store(own, with_swift=True, before_start=before_start)
+                running_store(own, with_swift=True, with_sftp=True, before_start=before_start)
             )
             cell = Cell(name, store, stack.enter_context(relay(store.cell_port)))
             for offset, port in ((1, peer_port), (2, client_port)):

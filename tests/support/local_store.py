@@ -101,6 +101,11 @@ class LocalStore:
         """From the next start on."""
         self._settings["OBJSTORE_SWIFT_PORT"] = str(self._ports[6])
 
+    def enable_sftp(self) -> None:
+        """From the next start on."""
+        (self.sftp_port,) = free_ports(1)
+        self._settings["OBJSTORE_SFTP_PORT"] = str(self.sftp_port)
+
     def start(self, *, wait: bool = True) -> None:
         """Start, or start again, and wait until `/ready`."""
         self.home.mkdir(parents=True, exist_ok=True)
@@ -255,6 +260,7 @@ def running_store(
     settings: Mapping[str, str] = SMALL,
     *,
     with_swift: bool = False,
+    with_sftp: bool = False,
     before_start: Callable[[LocalStore], None] | None = None,
 ) -> Iterator[LocalStore]:
     """A started store in a home of its own; stopped and removed afterwards.
@@ -267,6 +273,8 @@ def running_store(
     store = LocalStore(home, settings)
     if with_swift:
         store.enable_swift()
+    if with_sftp:
+        store.enable_sftp()
     try:
         (before_start or LocalStore.skip_migrations)(store)
         store.start()

@@ -41,6 +41,10 @@ roles:
   #   args: [swift, --swift-port, "8080"]
   #   port: 8080
   #   replicas: 2
+  # sftp:
+  #   args: [sftp, --sftp-port, "8022"]
+  #   port: 8022
+  #   replicas: 2
   # cell:
   #   args: [cell]
   #   port: 9007

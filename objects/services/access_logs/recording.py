@@ -40,7 +40,7 @@ def add_step(
         return
     context = request_context.current.get() or request_context.RequestContext("")
     requester: str | None = context.principal
-    if context.origin in ("s3", "swift"):
+    if context.origin in ("s3", "swift", "sftp"):
         requester = found.caller.arn if found.caller else None
     record = Record(
         operation=operation,

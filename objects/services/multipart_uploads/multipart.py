@@ -10,7 +10,7 @@ acknowledged is there until Complete or Abort; of Complete and Abort at once exa
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -49,7 +49,7 @@ from objects.values.envelope import EncryptionRequest, Envelope
 from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
 from objects.values.staged import STAGED_HEADER
-from objects.values.validation import check_object, check_size
+from objects.values.validation import check_metadata, check_object, check_size
 from objstore_core.base import clock, failpoints
 from objstore_core.base.errors import InvalidRequest, NoSuchUpload, SlowDown
 from objstore_core.base.io.streams import Body
@@ -198,8 +198,11 @@ async def complete(
     checksum_type: str | None = None,
     size: int | None = None,
     customer_key: bytes | None = None,
+    metadata: Mapping[str, str] | None = None,
 ) -> Written:
-    """Make the listed parts the latest version of the key."""
+    """Make the listed parts the latest version of the key. `metadata` replaces the upload's."""
+    if metadata:
+        check_metadata(metadata)
     found, _ = await authorize_upload(
         store, who, "CompleteMultipartUpload", name, key, upload_id, conditions=conditions
     )
@@ -236,6 +239,8 @@ async def complete(
             _version_of(found, upload, version_id, assembled, envelope),
             conditions=conditions.as_json(),
         )
+        if metadata is not None:
+            row.body["metadata"] = metadata
         await COMPLETING.reach()
         outcome = await store.commit(row, found)
         if outcome.outcome == "done":

@@ -48,6 +48,7 @@ _USER, _ADMIN = Role.TENANT_USER, Role.TENANT_ADMIN
 COLLECTIONS = (
     Collection("keys", "Access keys", "access-keys", _USER, forms.NewKeyForm, forms.RotationForm),
     Collection("tokens", "API tokens", "tokens", _USER, forms.NewTokenForm, None),
+    Collection("ssh", "SSH keys", "ssh-keys", _USER, forms.NewSshKeyForm, None),
     Collection("users", "Users", "users", _ADMIN, forms.NewUserForm, forms.UserForm),
     Collection("groups", "Groups", "iam/groups", _ADMIN, iam.NewGroupForm, iam.GroupForm),
     Collection("roles", "Roles", "iam/roles", _ADMIN, iam.NewRoleForm, iam.RoleForm),
@@ -80,7 +81,7 @@ _PAGES = {
     "Live requests": ("/ui/requests/", _ADMIN),
 }
 _TAB_GROUPS = {
-    "Keys": ("Access keys", "API tokens", "Sessions"),
+    "Keys": ("Access keys", "API tokens", "SSH keys", "Sessions"),
     "Identities": ("Users", "Groups", "Roles", "Console accounts", "OIDC"),
     "Company log-ins": ("Sources", "Mappings", "People"),
     "Policies": ("Policies",),

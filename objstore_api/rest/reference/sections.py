@@ -39,7 +39,7 @@ SECTIONS = (
     ),
     Section("Iceberg", "The tables of a bucket that is a warehouse.", "iceberg bucket_iceberg"),
     Section("Inventory", "Scheduled lists of a bucket's objects.", "inventory"),
-    Section("Access keys", "Credentials for S3 clients.", "access_keys"),
+    Section("Access keys", "Credentials for S3 clients.", "access_keys ssh_keys"),
     Section("Tenants and users", "Accounts and their log-ins.", "tenants users console_accounts"),
     Section("IAM", "Groups, roles, policies, OIDC providers and temporary sessions.", "iam"),
     Section("Company log-ins", "LDAP and OIDC sources, and their mappings.", "identity_sources"),

@@ -21,6 +21,7 @@ FLAGS = {
     "--s3-workers": "s3.workers",
     "--s3-region": "s3.region",
     "--swift-port": "swift.port",
+    "--sftp-port": "sftp.port",
     "--console-host": "console.host",
     "--console-port": "console.port",
     "--metrics-host": "metrics.host",

@@ -43,6 +43,7 @@ from objstore_core.base.settings.sections import (
     Proxy,
     Redis,
     Select,
+    Sftp,
     Swift,
     Tiering,
     Tls,
@@ -61,6 +62,7 @@ class Config:
     redis: Redis
     s3: S3
     swift: Swift
+    sftp: Sftp
     namespace: Namespace
     console: Console
     graphql: Graphql

@@ -105,6 +105,25 @@ class Swift:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Sftp:
+    """The SFTP server. It needs the extra `sftp`. Its limits apply to each worker."""
+
+    port: int | None = setting("", "Port of the SFTP server. Empty turns it off.", kind=text.optional_port)
+    host: str = setting("", "Address it listens on. Defaults to `s3.host`.")
+    dual_stack: bool = setting("false", "With the host `0.0.0.0`, also listen on IPv6.")
+    workers: int = setting("1", "Worker processes.", kind=text.positive)
+    host_key_file: Path | None = setting("", "A private key to use instead of the generated host keys.", kind=text.optional_path)
+    keys_only: bool = setting("false", "Accept only SSH keys, and no secret key or directory password.")
+    connections: int = setting("500", "Most connections that are logged in. One user gets half of them.", kind=text.positive)
+    idle_timeout_s: float = setting("900", "A connection without any request for this long is closed.", kind=text.positive_number)
+    memory_bytes: int = setting("1GiB", "Most memory for the buffers of open files. One user gets half of it.", kind=text.size_within("64MiB", "1TiB"))
+    ciphers: str = setting("aes128-gcm@openssh.com,aes256-gcm@openssh.com,aes128-ctr,aes192-ctr,aes256-ctr", "Ciphers, separated by commas.")
+    macs: str = setting("", "MAC algorithms. Defaults to AsyncSSH's.")
+    key_exchanges: str = setting("", "Key exchange algorithms. Defaults to AsyncSSH's.")
+    key_algorithms: str = setting("", "Signature algorithms of users' keys. Defaults to AsyncSSH's.")
+
+
+@dataclass(frozen=True, kw_only=True)
 class Namespace:
     """Only for a store that has joined a namespace. Other cells reach it on its cell port."""
     port: int | None = setting("", "The cell port. Defaults to the S3 port plus 7.", kind=text.optional_port)
@@ -366,7 +385,7 @@ class Logs:
 @dataclass(frozen=True, kw_only=True)
 class Cluster:
     """What `objstore run` sets up on first start."""
-    idle_s: float = setting("90", "The console, Swift, the metrics port and the workers start on demand, and exit after this long without use. 0 keeps them running.", env="OBJSTORE_IDLE_S", kind=text.number)
+    idle_s: float = setting("90", "The console, Swift, SFTP, the metrics port and the workers start on demand, and exit after this long without use. 0 keeps them running.", env="OBJSTORE_IDLE_S", kind=text.number)
     nodes: int = setting("3", "Node daemons, each in a zone of its own. With drive paths there is one.", kind=text.positive)
     drives: int = setting("4", "Drives of each node, unless drive paths are given.", kind=text.positive)
     agent_port: int = setting("8009", "Port on which the hosts of a cluster exchange their state. If it is taken, a free one is used.", kind=text.port)

@@ -27,9 +27,7 @@ def create_key(
     name: str = "",
 ) -> Issued:
     """A new key. Its id and its secret are generated unless they are given."""
-    by.require(Role.TENANT_USER)
-    owner = _owner(by, tenant, user)
-    denials.require_new_credential(by, owner)
+    owner = owner_of_new_key(by, tenant, user)
     tokens.check_expiry(expires_at)
     return credentials.issue_key(
         owner,
@@ -39,6 +37,14 @@ def create_key(
         secret=secret_key,
         name=name,
     )
+
+
+def owner_of_new_key(by: Identity, tenant: str | None, user: str | None) -> AccountUser:
+    """The named user, if `by` may give it an access key or an SSH key."""
+    by.require(Role.TENANT_USER)
+    owner = _owner(by, tenant, user)
+    denials.require_new_credential(by, owner)
+    return owner
 
 
 @transaction.atomic

@@ -189,7 +189,8 @@ def require_emptying(actor: Actor, holder: Holder) -> None:
     if isinstance(holder, AccountUser):
         for group in rows(actor.tenant, IamGroup).filter(memberships__user=holder):
             actor.require("RemoveUserFromGroup", group.arn)
-        if holder.keys.exists() or holder.tokens.filter(revoked=False).exists():
+        revocable = (holder.tokens, holder.ssh_keys)
+        if holder.keys.exists() or any(one.filter(revoked=False).exists() for one in revocable):
             actor.require("DeleteAccessKey", holder.arn, facts)
 
 
@@ -212,6 +213,7 @@ def _dependents(holder: Holder) -> list[str]:
     if isinstance(holder, AccountUser):
         found["access keys"] = holder.keys.exists()
         found["API tokens"] = holder.tokens.filter(revoked=False).exists()
+        found["SSH keys"] = holder.ssh_keys.filter(revoked=False).exists()
         found["console accounts"] = holder.console_accounts.exists()
     return [what for what, exists in found.items() if exists]
 

@@ -1,4 +1,4 @@
--- A token or a console user acting as a tenant's user (see objstore_core/tenants/principal.py). No row if it may not
+-- A token, an SSH key or a console user acting as a tenant's user (see objstore_core/tenants/principal.py). No row if it may not
 -- act as that user. Also temporary credentials. PL/pgSQL, so that look-ups of access keys do not open these tables.
 CREATE OR REPLACE FUNCTION delegated_credential(credential text)
 RETURNS TABLE (revision bigint, user_id uuid, enabled boolean, expires_at timestamptz, scope text)
@@ -20,11 +20,15 @@ BEGIN
         RETURN;
     END IF;
     -- A failed cast would fail the other look-ups of the same batch.
-    IF credential !~ ('^(token:' || a_uuid || '|console:[0-9]{1,9}):' || a_uuid || '$') THEN
+    IF credential !~ ('^(token:(ssh-)?' || a_uuid || '|console:[0-9]{1,9}):' || a_uuid || '$') THEN
         RETURN;
     END IF;
     acts_as := split_part(credential, ':', 3);
-    IF starts_with(credential, 'token:') THEN
+    IF starts_with(credential, 'token:ssh-') THEN
+        RETURN QUERY
+        SELECT s.revision, acts_as, NOT s.revoked, s.expires_at, NULL::text
+        FROM ssh_key s WHERE s.id = substr(own_id, 5)::uuid AND s.user_id = acts_as;
+    ELSIF starts_with(credential, 'token:') THEN
         RETURN QUERY
         SELECT t.revision, acts_as, NOT t.revoked, t.expires_at, json_build_array(t.scopes, t.buckets)::text
         FROM api_token t

@@ -35,7 +35,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from objstore_core.tenants.iam.external import IdentitySource
 from objstore_core.tenants.keyring import keyring
-from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants.models import AccountUser, SshKey, Tenant
 from objstore_features.namespace import membership, notices, reconcile
 from objstore_features.namespace.directory import feed, replica, secret, tables, terms
 from objstore_features.namespace.membership import Membership
@@ -101,7 +101,7 @@ def join(token: str, name: str | None, addresses: Sequence[str], actor: str) -> 
     own = _own_cell(name, addresses)
     with transaction.atomic():
         _require_empty()
-    answer = _present(token, own | {"has_identity_sources": True})
+    answer = _present(token, own | {"has_identity_sources": True, "has_ssh_keys": True})
     with transaction.atomic():
         _require_empty()
         keyring().prepare()
@@ -192,6 +192,8 @@ def admit_cell(code: str, cell: dict[str, Any]) -> dict[str, Any]:
             raise InvalidRequest("Finish `objstore namespace rotate-secret` first.")
         if not cell.get("has_identity_sources") and IdentitySource.objects.exists():
             raise InvalidRequest("The namespace has identity sources. Upgrade this store first.")
+        if not cell.get("has_ssh_keys") and SshKey.objects.exists():
+            raise InvalidRequest("The namespace has SSH keys. Upgrade this store first.")
         if len(here.cells) >= MAX_CELLS:
             raise InvalidRequest(f"A namespace has at most {MAX_CELLS} cells.")
         addresses = _unused(name, checked_addresses(cell["addresses"]))

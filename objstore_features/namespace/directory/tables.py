@@ -59,6 +59,7 @@ IDENTITIES = (
     Table("account_user"),
     Table("access_key"),
     Table("api_token"),
+    Table("ssh_key"),
     Table("console_account"),
     Table("iam_group"),
     Table("iam_membership"),

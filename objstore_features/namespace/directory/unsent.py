@@ -25,6 +25,7 @@ _SWITCHES = {
     "api_token": ("revoked", True),
     "auth_user": ("is_active", False),
     "identity_source": ("enabled", False),
+    "ssh_key": ("revoked", True),
     "tenant": ("suspended", True),
 }
 # Cells are added and removed only with the directory that is in office.

@@ -17,6 +17,7 @@ from objstore_core.tenants.callers import load_caller
 from objstore_core.tenants.iam import sessions
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.models import ApiToken, ConsoleAccount
+from tests.support.ssh_keys import new_key
 
 PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.
@@ -78,6 +79,8 @@ def values(api, versioned):
         "user": "root",
         "user_id": str(api.new_user().user.id),
         "token_id": str(api.token.id),
+        "ssh_key_id": api.post("ssh-keys", {"public_key": new_key().public}).json()["id"],
+        "public_key": new_key().public,
         "access_key": api.signer.access_key,
         "account_id": str(
             ConsoleAccount.objects.create(login=login, user=api.user, role="tenant_user").id

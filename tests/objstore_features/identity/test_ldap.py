@@ -4,6 +4,7 @@ import logging
 import shlex
 import signal
 
+import paramiko
 import pytest
 from django.contrib.auth.models import User
 from django.core.management.base import CommandError
@@ -21,10 +22,14 @@ from objstore_features.importing import iam_export, identity_sources
 from objstore_features.replication.models import Import, Remote
 from objstore_site.preparation import minio_identity
 from tests.manual.examples import ends_with, examples
+from tests.support import ssh_keys
 from tests.support.commands import run, run_json
 from tests.support.iam_exports import EMPTY, archive, policy
 from tests.support.in_process.aws import Aws, allow, document, error_of, trust
 from tests.support.in_process.company_logins import exchange, new_key, remove_sources, role_of
+from tests.support.in_process.sftp import running_sftp
+from tests.support.local_store import wait_for
+from tests.support.sftp_clients import connected
 from tests.support.slapd import BASE, GROUPS, PASSWORD, PEOPLE, SERVICE_PASSWORD, running_slapd
 
 SOURCE, WRONG = "identity-sources/corp", "WrongDirectoryPassword"
@@ -454,3 +459,22 @@ def test_an_import_takes_nobody_from_another_tenant(corp, api, other, slapd):
 
     assert run.identities["counts"]["ldap_mappings"] == 1
     assert corp.log_in("guest").sts.get_caller_identity()["Account"] == other.tenant.account_id
+
+
+def test_sftp_takes_the_password_until_the_person_leaves(corp, api, slapd, bucket):
+    with (
+        running_sftp(api.site.store) as server,
+        connected(server.port, "analyst", PASSWORD) as sftp,
+    ):
+        sftp.mkdir(f"{bucket}/folder")
+        with (
+            pytest.raises(paramiko.AuthenticationException),
+            connected(server.port, "analyst", "x"),
+        ):
+            pass
+        wanted = {"user": "analyst", "public_key": ssh_keys.new_key().public}
+        key = api.post("ssh-keys", wanted, expect=201).json()
+        slapd.admin.delete(slapd.analyst)
+        corp.sync()
+        wait_for(lambda: sftp.get_channel().closed, "the end of the connection")
+    assert api.get(f"ssh-keys/{key['id']}").json()["revoked"]

@@ -21,6 +21,7 @@ from objstore_site.declarations.source import Source
 from tests.support.commands import run, run_json
 from tests.support.raw_asgi import in_header
 from tests.support.repository import REPOSITORY
+from tests.support.ssh_keys import new_key
 
 SCHEMA = REPOSITORY / "docs/apply.schema.json"
 EVERYTHING = Path(__file__).with_name("everything.yaml").read_text()
@@ -235,3 +236,19 @@ def test_the_published_schema_is_current_and_checks_a_file():
     jsonschema.validate(Source(Path(__file__).with_name("everything.yaml")).content, schema)
     with pytest.raises(jsonschema.ValidationError):
         jsonschema.validate({"buckets": {"photos": {"versionning": True}}}, schema)
+
+
+def test_an_ssh_key_follows_the_file_until_it_is_revoked(api, apply):
+    text = f"ssh_keys: {{root/laptop: {{public_key: {new_key().public} me, root: first/}}}}"
+    active = api.user.ssh_keys.filter(revoked=False)
+    apply(text)
+    apply(text)
+    assert api.user.ssh_keys.get().root == "first"
+    apply(text.replace("first", "second"))
+    assert "root/laptop" in run("export")
+    api.delete(f"ssh-keys/{active.get(root='second').id}", expect=204)
+    with pytest.raises(CommandError):
+        apply(text)
+    assert not active.exists()
+    apply(text, "--reactivate")
+    assert active.get().root == "first"

@@ -1,6 +1,11 @@
 requests:
   post_session: {username: admin, password: replace-with-your-password}
   post_token_list: &token {name: backup, user: app, role: tenant_user, scopes: [read], buckets: [photos]}
+  post_ssh_key_list: &ssh-key
+    name: partner
+    user: app
+    root: photos/incoming
+    public_key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExampleE
   post_tenant_list: &new-tenant {name: acme, display_name: Acme, email: storage@example.com}
   patch_tenant: {display_name: Acme}
   patch_tenant_limits: {quota_bytes: 107374182400}
@@ -65,6 +70,7 @@ responses:
   IssuedToken: {<<: *token, token: ost_ExampleTokenExampleTokenExampleTokenExample}
   RateLimit: *rate
   Session: {csrf_token: ExampleCsrfTokenExampleCsrfToken}
+  SshKey: {<<: *ssh-key, login: app@acme, fingerprint: "SHA256:ExampleExampleExampleExampleExampleExampleE"}
   TenantPin: *pin
   Token: *token
   User: {name: app, arn: "arn:aws:iam::123456789012:user/app", policy: *document}

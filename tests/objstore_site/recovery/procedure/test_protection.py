@@ -8,10 +8,12 @@ import pytest
 from buckets import control
 from buckets.models import Bucket
 from objstore_core.base import clock
+from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import accounts, credentials
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 from objstore_features.events.models import EventTarget
+from objstore_features.identity import host_keys, ssh_keys
 from objstore_features.replication.models import Link, Remote
 from tests.objstore_site.recovery.procedure.test_merging import (
     HOLD,
@@ -19,6 +21,7 @@ from tests.objstore_site.recovery.procedure.test_merging import (
     new_key,
     tenant_without_keys,
 )
+from tests.support import ssh_keys as key_pairs
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
 
@@ -241,3 +244,19 @@ def test_a_denial_survives_a_merge_with_another_edit_of_the_policy(source, copy,
     copy.recover()
 
     assert policies(copy) == [[edited, DENY]]
+
+
+def test_revoked_ssh_keys_stay_revoked_and_host_keys_stay(copy):
+    tenant_without_keys()
+    user, public = AccountUser.objects.first(), key_pairs.new_key().public
+    wide = ssh_keys.add("test", user, public)
+    copy.fork()
+    ssh_keys.revoke("test", wide)
+    ssh_keys.add("test", user, public, root="narrow")
+    host_keys.private_keys(config().sftp)
+
+    copy.restore(restores_access=False)
+
+    assert copy.column("SELECT root FROM ssh_key WHERE NOT revoked") == ["narrow"]
+    secrets = "SELECT md5(secret) FROM ssh_host_key ORDER BY id"
+    assert copy.sql(secrets) == statements.rows(secrets)

@@ -1,0 +1,1 @@
+"""The SFTP server. Only its own process imports this package."""
