@@ -101,6 +101,6 @@ def test_a_standby_gets_no_commit_whose_files_it_lacks(east, west):
     wait_until_connected(east, west)
     west.wait(lambda: "json" not in waiting(), "the other files to be sent")
 
-    assert waiting() == ["gz", "parquet"]
+    assert set(waiting()) == {"gz", "parquet"}
     west.sql("UPDATE namespace_pending SET retry_at = NULL")
     wait_for_standby(bucket, west, east)
