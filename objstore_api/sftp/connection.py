@@ -6,9 +6,10 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Coroutine
 from time import monotonic
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import asyncssh
+from asyncssh.constants import MSG_IGNORE
 
 from objects.values.client import ClientInfo
 from objstore_api.sftp.client import Client
@@ -46,6 +47,9 @@ class Connection(asyncssh.SSHServer):
         # AsyncSSH ignores a full socket, and would buffer as much as the client's window allows.
         conn.pause_writing = self._has_room.clear  # type: ignore[method-assign]
         conn.resume_writing = self._has_room.set  # type: ignore[method-assign]
+        ciphers = self._server.settings.ciphers
+        if all("-ctr" in name or "@openssh" in name for name in ciphers.split(",")):
+            _omit_ignored_packets(conn)
         self._server.open.add(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -134,3 +138,14 @@ class Connection(asyncssh.SSHServer):
         task.add_done_callback(forget)
         self._sessions.add(session)
         self._server.sessions.add(task)
+
+
+def _omit_ignored_packets(conn: asyncssh.SSHServerConnection) -> None:
+    """AsyncSSH sends an empty packet before each real one, which only CBC ciphers need."""
+    send = conn.send_packet
+
+    def send_unless_ignored(pkttype: int, *fields: bytes, **options: Any) -> None:
+        if pkttype != MSG_IGNORE:
+            send(pkttype, *fields, **options)
+
+    conn.send_packet = send_unless_ignored  # type: ignore[method-assign]

@@ -55,7 +55,7 @@ def contents(folder):
 
 def test_sftp(run, tmp_path, s3, bucket):
     script = "put -rp tree\nrename tree moved\nls -l moved\nget -rp moved\nput tree/small new-name"
-    assert run("sftp", "-b-", HOST, script=script) == ""
+    assert run("sftp", "-oRekeyLimit=4M", "-b-", HOST, script=script) == ""
     assert contents(tmp_path / "moved") == contents(tmp_path / "tree")
     said = run("sftp", "-b-", HOST, script="reput tree/large new-name", fails=True)
     assert "Upload the whole file" in said
