@@ -26,7 +26,8 @@ from tests.support.local_store import free_ports
 from tests.support.sftp_clients import OPENSSH_OPTIONS
 from tests.support.ssh_keys import new_key
 
-_TRANSFERS = {"upload": "put sent bench/file", "download": "get bench/file received"}
+# The file keeps its name, since MinIO takes a new one for a folder.
+_TRANSFERS = {"upload": "put sent bench/", "download": "get bench/sent received"}
 
 
 @dataclass(frozen=True)

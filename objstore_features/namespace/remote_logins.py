@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+
 from objects.store import Store
 from objstore_core.base.errors import CellUnavailable
 from objstore_core.base.io.streams import EMPTY, Body
 from objstore_core.tenants.principal import signing_credential
-from objstore_features.identity import passwords, sessions
 from objstore_features.namespace import membership
 from objstore_features.namespace.directory import propagation
 from objstore_features.namespace.transport import calls
@@ -34,6 +35,9 @@ async def issue_password_session(
 ) -> str:
     if (here := membership.current) is not None and not here.is_directory:
         raise CellUnavailable("The directory has just moved. Try again.")
+    # By name: a cell without directory log-ins does not load them.
+    passwords = import_module("objstore_features.identity.passwords")
+    sessions = import_module("objstore_features.identity.sessions")
     account = await passwords.log_in(store, name, password, address)
     issued = await store.control(sessions.issue, account, SESSION_S, None)
     if here is not None:

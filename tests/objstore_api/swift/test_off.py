@@ -1,4 +1,4 @@
-"""Without OBJSTORE_SWIFT_PORT, the Swift API has no process, and nothing imports it."""
+"""Without a port, Swift and SFTP have no process, and nothing imports them."""
 
 import subprocess
 import sys
@@ -21,10 +21,13 @@ print(*sys.modules)
 
 
 @pytest.mark.parametrize("port", ["", "8080"])
-def test_the_runner_starts_it_only_with_a_port(tmp_path, port):
-    config = Config.from_env({"OBJSTORE_HOME": str(tmp_path), "OBJSTORE_SWIFT_PORT": port})
+@pytest.mark.parametrize("role", ["swift", "sftp"])
+def test_the_runner_starts_it_only_with_a_port(tmp_path, role, port):
+    config = Config.from_env(
+        {"OBJSTORE_HOME": str(tmp_path), f"OBJSTORE_{role.upper()}_PORT": port}
+    )
     plan = Plan(config, Home(tmp_path), Servers(database_url="postgresql://", redis_url="redis://"))
-    assert ("swift" in [child.name for child in plan.doors() + plan.background()]) == bool(port)
+    assert (role in [child.name for child in plan.doors() + plan.background()]) == bool(port)
 
 
 def test_no_other_role_imports_it():
@@ -35,3 +38,4 @@ def test_no_other_role_imports_it():
     assert not [
         n for n in loaded if n.startswith(("objstore_api.swift", "objects.services.containers"))
     ]
+    assert {"asyncssh", "objstore_api.sftp", "objects.services.files"}.isdisjoint(loaded)

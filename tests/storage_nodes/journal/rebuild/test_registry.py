@@ -11,6 +11,7 @@ from django_otp.oath import totp
 
 from buckets import control
 from buckets.configuration.access import BucketPolicy
+from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Change
 from objstore_core.tenants import accounts, second_factor
@@ -19,6 +20,7 @@ from objstore_core.tenants.callers import load_caller
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
 from objstore_core.tenants.models import AccountUser
+from objstore_features.identity import host_keys, ssh_keys
 from objstore_site.preparation import functions
 from storage_nodes.cluster import default_policy, policy_record
 from storage_nodes.journal import queries, registry, schema, triggers
@@ -26,6 +28,7 @@ from storage_nodes.journal.rebuild import tables
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
+from tests.support.ssh_keys import new_key
 from tests.support.tables import rows
 
 
@@ -175,3 +178,18 @@ def test_policies_name_a_moved_user_after_a_rebuild(source):
     with session.pointed_at(source.target):
         assert "user/sales/ann" in control.get("shared").documents["policy"]
         assert "user/sales/ann" in IamRole.objects.get(name="r").trust_policy
+
+
+def test_ssh_keys_and_host_keys_survive(source):
+    user = accounts.find_user(accounts.create_tenant("partner").tenant.name)
+    kept, revoked = (ssh_keys.add("test", user, new_key().public) for _ in range(2))
+    ssh_keys.revoke("test", revoked)
+    own = host_keys.private_keys(config().sftp)
+    copy_changes()
+
+    source.rebuild()
+
+    with session.pointed_at(source.target):
+        assert host_keys.private_keys(config().sftp) == own
+        assert ssh_keys.find(kept.login, kept.fingerprint) == kept
+        assert ssh_keys.find(revoked.login, revoked.fingerprint) is None
