@@ -21,7 +21,15 @@ from tests.support.ssh_keys import new_key
 
 PUBLIC = {"session"}
 # These describe the caller, or list only what the caller may see.
-OWN = {"identity", "bucket_list", "tenant_list", "user_list", "access_key_list", "token_list"}
+OWN = {
+    "ssh_key_list",
+    "identity",
+    "bucket_list",
+    "tenant_list",
+    "user_list",
+    "access_key_list",
+    "token_list",
+}
 OWN |= {"console_account_list", "usage_list", "built_in_policy_list", "kms_key_list"}
 OWN |= {"daily_traffic_list", "daily_traffic_export", "usable_integrations"}
 OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "session")}
@@ -140,7 +148,8 @@ def state():
 def test_nothing_is_read_or_changed_without_the_right(schema, values, api, other, who):
     caller = CALLERS[who](api, other)
     private = [
-        values[name] for name in ("bucket", "user_id", "token_id", "access_key", "account_id")
+        values[name]
+        for name in ("bucket", "user_id", "token_id", "ssh_key_id", "access_key", "account_id")
     ]
     is_member = caller.tenant == api.tenant
     private += [] if is_member else [api.tenant.name]
