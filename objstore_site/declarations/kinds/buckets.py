@@ -40,7 +40,7 @@ class Bucket(Resource):
         check_bucket_name(self.name)
         checked = validated(self.shape, given)
         # The REST resources validate again, and take what the file says rather than parsed rules.
-        parsed = ("cell", "standby", "versioning", "object_lock")
+        parsed = ("cell", "standby", "versioning", "object_lock", "iceberg")
         self.wanted = given | {name: checked[name] for name in parsed if name in given}
         if self.wanted.get("object_lock", {}).get("enabled"):
             self.wanted.setdefault("versioning", {"enabled": True})

@@ -56,6 +56,8 @@ tenants:
         object_lock: {enabled: true, mode: GOVERNANCE, days: 1}
         acl:
           grants: [{type: tenant, grantee: NAME, permission: READ}]
+      NAME-lake:
+        iceberg: true
       NAME-site:
         website: {index_document: index.html}
         cdn: {cdn: edge}
