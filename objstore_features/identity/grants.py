@@ -35,7 +35,9 @@ def resolve(account: ExternalAccount, present_tenant: UUID | None) -> Grant:
     """The tenant is that of the user's own mapping, the present one, or the oldest mapping's."""
     source, claimed = account.source, _claimed_arns(account)
     applies = Q(kind="user", subject=account.subject) | Q(kind="group", subject__in=account.groups)
-    applies |= Q(entries__has_any_keys=[account.external_id, *account.group_ids])
+    applies |= Q(kind="user", entries__has_key=account.external_id)
+    if account.group_ids:
+        applies |= Q(kind="group", entries__has_any_keys=account.group_ids)
     mappings = list(source.mappings.filter(applies).select_related("group").order_by("id"))
     possible = [one.group.tenant_id for one in mappings]
     if claimed and source.tenant_id:

@@ -300,6 +300,14 @@ def test_a_renamed_group_keeps_its_denial(corp, slapd, bucket, has_logged_in):
     assert key.listing(bucket) == "OK"
 
 
+def test_a_user_mapping_of_a_groups_dn_gives_its_members_nothing(corp, slapd):
+    corp.set(user_bases=[GROUPS.partition(",")[2]])
+    corp.map(slapd.group("staff", slapd.analyst), kind="user", role="tenant_admin")
+    corp.sync()
+
+    assert role_of(browser_of("analyst")) == "tenant_user"
+
+
 def test_a_renamed_person_keeps_their_own_mapping(corp, slapd):
     mapping = corp.map(slapd.guest, kind="user", role="tenant_admin")
     corp.sync()
