@@ -22,6 +22,7 @@ from objects.metadata.found import Found, Question
 from objects.store import Store
 from objects.values import wire
 from objects.values.client import Client
+from objects.values.draft import Conditions
 from objstore_core.base import clock
 from objstore_core.base.errors import (
     AccessDenied,
@@ -206,6 +207,13 @@ def _is_always_allowed(
             if not always_allows(found, action, key):
                 return False
     return True
+
+
+def catalog_request(found: Found, who: Requester, operation: str, key: str) -> AccessRequest:
+    """The S3 request that the Iceberg catalog would make for the caller."""
+    is_listing = operation == "ListObjects"
+    parameters = Parameters(prefix=key, delimiter="/", conditions=Conditions(if_none_match="*"))
+    return request_for(found, who, OPERATIONS[operation], None if is_listing else key, parameters)
 
 
 def request_for(

@@ -11,6 +11,7 @@ from objects.access.ownership import foreign_owner
 from objects.access.parameters import NO_PARAMETERS
 from objects.access.request import AccessRequest
 from objstore_core.tenants.policy.statements import Decision
+from objstore_core.tenants.policy.vocabulary import FILE_ACTIONS
 from objstore_core.tenants.principal import Caller, TableScope
 
 Evaluate = Callable[[AccessRequest], Decision]
@@ -19,15 +20,7 @@ READ, WRITE = "s3tables:GetTableData", "s3tables:PutTableData"
 RESERVED = Decision(False, f"Only the Iceberg catalog changes {CATALOG_PREFIX}.", "credential")
 OUT_OF_TABLE = Decision(False, "The credentials of a table do not cover it.", "session_policy")
 
-_ON_FILES = {
-    "s3:GetBucketLocation": READ,
-    "s3:GetObject": READ,
-    "s3:ListBucket": READ,
-    "s3:AbortMultipartUpload": WRITE,
-    "s3:DeleteObject": WRITE,
-    "s3:ListMultipartUploadParts": WRITE,
-    "s3:PutObject": WRITE,
-}
+_ON_FILES = {on_files: action for action in (READ, WRITE) for on_files in FILE_ACTIONS[action]}
 _CHANGES = {
     "s3:DeleteObject",
     "s3:DeleteObjectVersion",

@@ -12,14 +12,11 @@ from weakref import WeakValueDictionary
 from buckets.values import BucketView
 from objects.access import authorization, tables
 from objects.access.evaluator import evaluate
-from objects.access.operations import OPERATIONS
-from objects.access.parameters import Parameters
 from objects.access.request import AccessRequest
 from objects.access.requester import Requester
 from objects.access.screening import is_member
 from objects.metadata.found import Found
 from objects.store import Store
-from objects.values.draft import Conditions
 from objstore_core.base import clock
 from objstore_core.base.errors import (
     AccessDenied,
@@ -97,12 +94,7 @@ class Warehouse:
                 raise error
 
     def request(self, operation: str, key: str) -> AccessRequest:
-        """The S3 request that the catalog would make for the caller."""
-        is_listing = operation == "ListObjects"
-        parameters = Parameters(prefix=key, delimiter="/", conditions=Conditions(if_none_match="*"))
-        return authorization.request_for(
-            self.found, self.who, OPERATIONS[operation], None if is_listing else key, parameters
-        )
+        return authorization.catalog_request(self.found, self.who, operation, key)
 
     def find(self, kind: Kind, name: Name, *actions: str) -> Entry:
         """A table or view. Only a caller who could use the name learns that it is free."""
@@ -139,6 +131,13 @@ class Warehouse:
     def _decide(self, action: str, target: Entry) -> Decision:
         on_files = self.request(TABLE_ACTIONS[action], target.metadata or names.folder(target.name))
         return tables.decide(evaluate, on_files, action, _path(target))
+
+
+async def locate(store: Store, bucket: BucketView, path: str) -> str:
+    """The key by which S3's rights decide about what a policy names so. It trusts its caller."""
+    name = tuple(path.split("/"))
+    entry = (await storage.load(store, bucket)).state.relations.get(name)
+    return entry.metadata if entry else names.folder(tuple(filter(None, name)))
 
 
 async def change(

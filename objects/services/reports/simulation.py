@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from buckets.configuration.access import BucketPolicy
 from buckets.values import BucketView
 from objects import blocking
-from objects.access import authorization
+from objects.access import authorization, tables
 from objects.access.evaluator import evaluate
 from objects.access.operations import EXISTING, OPERATIONS, Need, Operation
 from objects.access.parameters import Parameters
@@ -20,11 +20,11 @@ from objstore_core.tenants.administration import denials, drafts
 from objstore_core.tenants.callers import caller_for
 from objstore_core.tenants.models import AccountUser, Role
 from objstore_core.tenants.policy.statements import Decision
-from objstore_core.tenants.policy.vocabulary import ACTIONS, normalize_key
+from objstore_core.tenants.policy.vocabulary import ACTIONS, TABLE_ACTIONS, normalize_key
 from objstore_core.tenants.principal import SYSTEM
 from objstore_core.tenants.roles import Identity
 
-_ACTIONS = {action.lower().removeprefix("s3:"): action for action in ACTIONS}
+_ACTIONS = {action.lower().removeprefix("s3:"): action for action in (*ACTIONS, *TABLE_ACTIONS)}
 
 
 def explain(
@@ -37,6 +37,7 @@ def explain(
     key: str | None = None,
     version_id: str | None = None,
     conditions: Mapping[str, str | None],
+    locate_table: Callable[[BucketView, str], str],
     bucket_policy: drafts.Document | None = None,
     user_policy: drafts.Document | None = None,
     inline_policies: Mapping[str, drafts.Document] | None = None,
@@ -45,7 +46,8 @@ def explain(
     """The decision for `user`, or for an anonymous request. `conditions` sets condition keys.
 
     The given policies stand in for the saved ones. With `new_user`, it decides for a user of the
-    same tenant who has no others.
+    same tenant who has no others. For an `s3tables:` action, `key` names a table or namespace,
+    and `locate_table` gives the key that stands for its files.
 
     It reveals policies, ACLs and tags, so it needs an admin of the bucket's tenant.
     """
@@ -78,6 +80,16 @@ def explain(
     simulated = Found(found.question, caller, view, found.version, {})
     parameters = Parameters(version_id=version_id)
     who = Requester(None, client)
+    if known in TABLE_ACTIONS:
+        if view is None or not view.plan.is_warehouse:
+            raise InvalidArgument("The bucket's Iceberg catalog is not on.", field="bucket")
+        if caller is None:
+            return Decision(False, "The Iceberg catalog needs credentials.", "credential")
+        on_bucket, path = Found(found.question, caller, view, None, {}), key or ""
+        file = locate_table(view, path)
+        request = authorization.catalog_request(on_bucket, who, TABLE_ACTIONS[known], file)
+        request.overrides = overrides
+        return tables.decide(evaluate, request, known, path)
     request = authorization.request_for(simulated, who, operation_of(known), key, parameters)
     request.action, request.overrides = known, overrides
     return evaluate(request)

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from buckets.values import BucketView
+from objects import blocking
 from objects.services.reports import simulation
 from objstore_api.rest.owners import NewOwned
 from objstore_api.rest.router import route
@@ -88,7 +92,9 @@ class ExplainView(DataView):
         given = self.body(ExplainSerializer)
         tenant, name = given.pop("tenant", self.chosen_tenant), given.pop("user", None)
         user = None if given.pop("anonymous") else self.identity.find_user(tenant, name)
-        decision = simulation.explain(self.identity, self.client(), user, **given)
+        decision = simulation.explain(
+            self.identity, self.client(), user, locate_table=_locate_table, **given
+        )
         groups = grants.explain(user.id) if user and not decision.allowed else ""
         return Response(decision._replace(reason=decision.reason + groups)._asdict())
 
@@ -103,3 +109,9 @@ class PolicyCheckView(ApiView):
         """Check a policy without saving it. An invalid one gets the error that saving would."""
         warnings = drafts.check(self.identity, **self.body(PolicyDraftSerializer))
         return Response(PolicyWarningsSerializer({"warnings": warnings}).data)
+
+
+def _locate_table(bucket: BucketView, path: str) -> str:
+    """A store without tables never loads the catalog."""
+    locate = import_module("objstore_features.iceberg.warehouse").locate
+    return str(blocking.call(locate, bucket, path))

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from objstore_core.tenants.policy.conditions import Condition
 from objstore_core.tenants.policy.patterns import Context, Patterns, Undecided, no_context
-from objstore_core.tenants.policy.vocabulary import ACTIONS
+from objstore_core.tenants.policy.vocabulary import ACTIONS, FILE_ACTIONS
 
 EVERYONE = "*"
 
@@ -52,6 +52,12 @@ class Statement:
     principals: frozenset[str] | None = None
     not_principal: bool = False
     conditions: Sequence[Condition] = ()
+
+    def covers(self, action: str) -> bool:
+        """An Allow of all but an S3 action does not allow the same through the Iceberg catalog."""
+        if self.not_action and self.decision.allowed:
+            return not any(map(self.actions.matches, (action, *FILE_ACTIONS.get(action, ()))))
+        return self.actions.matches(action) != self.not_action
 
     def applies(self, resource: str, context: Context, names: Collection[str]) -> bool:
         if self.principals is not None and self.principals.isdisjoint(names) != self.not_principal:
@@ -125,7 +131,7 @@ class Policy:
         """The statements about an action, those that deny first."""
         found = self._by_action.get(action)
         if found is None:
-            found = [s for s in self._statements if s.actions.matches(action) != s.not_action]
-            if action in ACTIONS:
+            found = [one for one in self._statements if one.covers(action)]
+            if action in ACTIONS or action in FILE_ACTIONS:
                 self._by_action[action] = found
         return found

@@ -109,6 +109,20 @@ TABLE_ACTIONS = {
     "s3tables:PutTableData": "PutObject",
     "s3tables:RenameTable": "DeleteObject",
 }
+# The S3 actions whose effect each of those can have.
+FILE_ACTIONS: dict[str, tuple[str, ...]] = {
+    **{
+        action: ("s3:ListBucket" if operation == "ListObjects" else f"s3:{operation}",)
+        for action, operation in TABLE_ACTIONS.items()
+    },
+    "s3tables:GetTableData": ("s3:GetBucketLocation", "s3:GetObject", "s3:ListBucket"),
+    "s3tables:PutTableData": (
+        "s3:AbortMultipartUpload",
+        "s3:DeleteObject",
+        "s3:ListMultipartUploadParts",
+        "s3:PutObject",
+    ),
+}
 _SERVICES = {"aws": _GLOBAL_KEYS, "s3": _S3_KEYS, "iam": _IAM_KEYS, "sts": _STS_KEYS}
 _KEYS = frozenset(
     f"{service}:{name.lower()}" for service, names in _SERVICES.items() for name in names.split()

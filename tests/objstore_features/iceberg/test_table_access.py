@@ -5,13 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 import requests
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from pyiceberg import exceptions
 from pyiceberg.catalog import load_catalog
 
 from objects.access import authorization
 from objstore_core.tenants.models import AccessKey
 from tests.support.iceberg import SCHEMA, connect, ids, rows
-from tests.support.in_process.aws import Aws, allow, document, error_of, trust
+from tests.support.in_process.aws import Aws, allow, document, error_of, send, trust
 
 DENIED = "AccessDenied"
 
@@ -173,3 +176,68 @@ def test_a_signed_session_keeps_its_policy(endpoint, catalog, api, bucket, on):
         reader.drop_table("sales.eu.t")
     with pytest.raises(exceptions.UnauthorizedError):
         signed(endpoint, bucket, root.credentials | {"SecretAccessKey": "wrong"})
+
+
+def test_all_but_an_s3_action_does_not_allow_it_on_tables(site, orders, as_user, on):
+    def all_but(action):
+        return as_user({"Effect": "Allow", "NotAction": action, "Resource": on("*")})
+
+    appender = all_but("s3:Delete*")
+    table = appender.load_table("sales.orders")
+    table.append(rows(2))
+
+    assert error_of(vended(site, table).s3.delete_object, **file_of(table)) == DENIED
+    for refused in (appender.purge_table, all_but("s3:GetObject").load_table):
+        with pytest.raises(exceptions.ForbiddenError):
+            refused("sales.orders")
+
+
+def test_the_simulator_decides_as_the_catalog_does(api, catalog, orders, bucket, on):
+    def allows(*statements, action="s3tables:GetTableData", key="sales/new", **more):
+        user = api.new_user(*statements).user.name
+        asked = {"user": user, "action": action, "bucket": bucket, "key": key, **more}
+        return api.post("explain", asked, expect=200).json()["allowed"]
+
+    catalog.rename_table("sales.orders", "sales.new")
+    by_name, by_files = allow("s3tables:*", on("sales/*")), allow("s3:*", on("sales/orders/*"))
+    inside = by_name | {"Condition": {"IpAddress": {"aws:SourceIp": "10.0.0.0/8"}}}
+
+    assert allows(by_files)
+    assert allows(by_name, action="s3tables:ListTables", key="sales/")
+    assert allows(inside, conditions={"aws:SourceIp": "10.1.1.1"})
+    assert not allows(inside)
+    assert not allows(by_name, by_files | {"Effect": "Deny"})
+
+
+def test_table_credentials_are_confined_on_every_route(site, api, endpoint, orders, s3, bucket):
+    def status(method, path):
+        request = AWSRequest(method, endpoint + path)
+        S3SigV4Auth(Credentials(*keys.credentials.values()), "s3", "us-east-1").add_auth(request)
+        return send(site, method, request.url, request.headers.items()).status
+
+    def post(key):
+        fields = keys.s3.generate_presigned_post(bucket, key)["fields"]
+        return requests.post(f"{endpoint}/{bucket}", fields, files={"file": b"x"}).status_code
+
+    keys, own = vended(site, orders), file_of(orders)["Key"] + ".new"
+    role = Aws.of(api).new_role("any", trust(api.tenant.account_id), allow("*"))
+    s3.put_object(Bucket=bucket, Key="outside")
+
+    assert (post(own), post("outside"), status("GET", f"/{bucket}/{own}")) == (204, 403, 200)
+    for source, key in ((own, "outside"), ("outside", own)):
+        assert (
+            error_of(keys.s3.rename_object, Bucket=bucket, Key=key, RenameSource=source) == DENIED
+        )
+    keys.s3.rename_object(Bucket=bucket, Key=own + "er", RenameSource=own)
+    assert error_of(keys.assume, arn=role) == DENIED
+    assert status("POST", f"/{bucket}/{own}?objstore-replica=") == 403
+    for path in (
+        "/?events=s3%3AObjectCreated%3APut",
+        f"/{bucket}?events=s3%3AObjectCreated%3APut",
+        f"/{bucket}?replication=",
+        "/minio/admin/v3/info",
+        "/minio/admin/v3/list-users",
+        "/minio/admin/v3/list-service-accounts",
+        f"/minio/admin/v3/get-bucket-quota?bucket={bucket}",
+    ):
+        assert status("GET", path) == 403, path
