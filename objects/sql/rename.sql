@@ -48,7 +48,6 @@ BEGIN
                            THEN one -> 'encryption' ELSE old.encryption END,
         'extents', to_jsonb(ARRAY(SELECT jsonb_build_array(segment_id, "offset", record_size, skip, length)
                                   FROM extent WHERE version_id = old.id ORDER BY position)));
-    -- It counts against quotas, but stores nothing, so they do not refuse it.
     made := apply_metered(jsonb_strip_nulls(jsonb_build_object('kind', 'put', 'context', request -> 'context')),
                           body, versioning, moment, false);
     IF old.tiering ? 'copy' THEN
@@ -91,6 +90,7 @@ DECLARE
     verdict record;
     one jsonb;
     old version;
+    kept_bytes bigint := 0;
     moment timestamptz;
 BEGIN
     place := 0;
@@ -133,11 +133,20 @@ BEGIN
         ELSE
             outcome := judge_write(one -> 'conditions', newest_version(the_bucket, one #>> '{put,key}'));
         END IF;
+        IF verdict.versioning = 'Enabled' OR NOT old.is_null THEN
+            kept_bytes := kept_bytes + old.size;
+        END IF;
     END LOOP;
     IF outcome IS NOT NULL THEN
         RETURN;
     END IF;
     PERFORM hold_quotas('[{"kind": "put", "decision": 0}]', decisions, ARRAY[verdict.limited], true);
+    -- Versions that stay under their old names count twice. Checking the usage before the rename lets an upload
+    -- that fitted get its final name, and keeps the usage within twice the quota.
+    SELECT min(check_quota(q, kept_bytes, 0)) INTO outcome FROM quotas_of(the_bucket) q WHERE verdict.limited;
+    IF outcome IS NOT NULL THEN
+        RETURN;
+    END IF;
     IF NOT hold_versions(ARRAY(SELECT (r ->> 'source')::uuid FROM unnest(renames) r)) THEN
         outcome := 'closed';
         RETURN;

@@ -1,6 +1,7 @@
 """Moves, remote copies and restores survive a rebuild."""
 
 from objects.services.tiers import control, moves, restore
+from objects.services.versions.rename import rename
 from objects.tiers import remote
 from tests.support.journals import copy_changes
 from tests.support.namespace import acting
@@ -63,4 +64,20 @@ def test_a_restore_in_steps_that_a_snapshot_cut_through_is_rebuilt_whole(
     copy_changes()
 
     assert source.rebuild().not_placed == {}
+    source.check()
+
+
+def test_renames_are_rebuilt_with_their_tokens_and_their_shared_copy(source, tmp_path):
+    options = {"location": str(tmp_path / "tier")}
+    control.add("GLACIER", backend="filesystem", options=options, actor="test")
+    space = source.bucket("Enabled")
+    source.run(space.put("a", b"content", storage_class="GLACIER"))
+    found = source.do(space, "look", "a")
+    source.run(moves.transition(space.store, found))
+    source.run(rename(space.store, *acting(found), "a", "b", client_token="first"))
+    take_snapshot()
+    source.run(rename(space.store, *acting(found), "b", "c", client_token="second"))
+    copy_changes()
+
+    assert source.rebuild().rows["object_rename"] == 2
     source.check()
