@@ -46,10 +46,11 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     made = described(version_id, found, key, draft)
     if found.is_remembered and draft.storage_class != STANDARD:
         await _confirm_drive_group(store, found, made["storage_policy"])
-    if bucket.has_quota:
+    if bucket.has_quota and not draft.ignores_quota:
         await check_room(store, bucket, key, body.length)
     taken, envelope = await take_version(store, bucket, made, body, draft)
     row = Row("put", found, key, made, conditions=draft.conditions.as_json())
+    row.ignores_quota = draft.ignores_quota
     outcome = await commit_taken(store, found, row, taken)
     COMMITTED.hit()
     if type(body) is Whole and envelope is None:

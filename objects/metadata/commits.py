@@ -79,8 +79,8 @@ class Row:
     """
 
     __slots__ = (
-        "_has_own_retention", "body", "conditions", "context", "decision", "fresh", "key", "kind",
-        "shared",
+        "_has_own_retention", "body", "conditions", "context", "decision", "fresh", "ignores_quota",
+        "key", "kind", "shared",
     )  # fmt: skip
 
     def __init__(
@@ -100,6 +100,7 @@ class Row:
         self.conditions = conditions
         self.fresh = fresh
         self.shared = shared
+        self.ignores_quota = False
         self.context = request_context.current_fields()
         self._has_own_retention = body.get("lock_mode") is not None
         self.decide(found)
@@ -335,6 +336,8 @@ def _parameters(rows: list[Row], *, admits: bool, waits: bool) -> list[bytes]:
         item: dict[str, Any] = {"kind": row.kind, "decision": place}
         if row.conditions is not None:
             item["conditions"] = row.conditions
+        if row.ignores_quota:
+            item["ignores_quota"] = True
         if row.context is not None:
             item["context"] = row.context
         key = (row.body["bucket_id"], row.key)

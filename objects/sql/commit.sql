@@ -2,7 +2,7 @@
 --
 -- batch: {"decisions": [{bucket, bucket_revision, owner_revision,
 --                        key, key_revision, user_revision, tenant_revision}, ...],
---         "rows": [{kind, decision, conditions, repeated, stored, context}, ...],
+--         "rows": [{kind, decision, conditions, repeated, stored, context, ignores_quota}, ...],
 --         "bodies": [{bucket_id, key, ...}, ...]}
 -- A row's body stands under its number; what is in it depends on the kind (versions.sql, uploads.sql).
 -- `repeated`: an earlier row of the batch has the same key. `stored`: the segments this row's own upload

@@ -256,7 +256,7 @@ CREATE OR REPLACE FUNCTION commit_metered(
 DECLARE
     refused commit_outcome;
 BEGIN
-    IF is_atomic OR item ->> 'kind' = 'delete_version' OR body ->> 'action' = 'delete' THEN
+    IF is_atomic OR item ? 'ignores_quota' OR item ->> 'kind' = 'delete_version' OR body ->> 'action' = 'delete' THEN
         RETURN apply_metered(item, body, versioning, moment, false);
     END IF;
     BEGIN

@@ -85,8 +85,10 @@ BEGIN
             PERFORM refresh_remote_copy((OLD.tiering ->> 'copy')::uuid);
             RETURN NULL;
         END IF;
-        UPDATE remote_copy SET state = 'released', changed = now(), problem = ''
-        WHERE id = (OLD.tiering ->> 'copy')::uuid;
+        -- If one statement has removed several of its versions, the first has passed it on already.
+        UPDATE remote_copy c SET state = 'released', changed = now(), problem = ''
+        WHERE c.id = (OLD.tiering ->> 'copy')::uuid
+          AND NOT EXISTS (SELECT FROM version v WHERE v.id = c.version_id AND v.tiering ->> 'copy' = c.id::text);
     END IF;
     RETURN NULL;
 END

@@ -76,6 +76,7 @@ class Draft:
     encryption: EncryptionRequest | None = None
     lock: Lock = UNLOCKED
     is_for_bucket_owner: bool = False  # whoever writes it, as in Swift
+    ignores_quota: bool = False  # for a record without which no space can be freed
 
     @property
     def customer_key(self) -> bytes | None:

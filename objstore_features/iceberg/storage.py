@@ -70,6 +70,7 @@ async def save(store: Store, found: Found, read: Stored, state: State, *, has_gr
         metadata={"counter": str(state.clock[read.writer])},
         conditions=Conditions(if_none_match="*" if is_first else None, if_version=read.version),
         is_for_bucket_owner=True,
+        ignores_quota=len(state.entries) < len(read.state.entries),
     )
     content = await asyncio.to_thread(state.dumps, has_grown=has_grown)
     found.check = _refuse

@@ -2197,7 +2197,7 @@ $$;
 --
 -- batch: {"decisions": [{bucket, bucket_revision, owner_revision,
 --                        key, key_revision, user_revision, tenant_revision}, ...],
---         "rows": [{kind, decision, conditions, repeated, stored, context}, ...],
+--         "rows": [{kind, decision, conditions, repeated, stored, context, ignores_quota}, ...],
 --         "bodies": [{bucket_id, key, ...}, ...]}
 -- A row's body stands under its number; what is in it depends on the kind (versions.sql, uploads.sql).
 -- `repeated`: an earlier row of the batch has the same key. `stored`: the segments this row's own upload
@@ -3810,7 +3810,7 @@ $$;
 --
 -- batch: {"decisions": [{bucket, bucket_revision, owner_revision,
 --                        key, key_revision, user_revision, tenant_revision}, ...],
---         "rows": [{kind, decision, conditions, repeated, stored, context}, ...],
+--         "rows": [{kind, decision, conditions, repeated, stored, context, ignores_quota}, ...],
 --         "bodies": [{bucket_id, key, ...}, ...]}
 -- A row's body stands under its number; what is in it depends on the kind (versions.sql, uploads.sql).
 -- `repeated`: an earlier row of the batch has the same key. `stored`: the segments this row's own upload
@@ -4586,8 +4586,10 @@ BEGIN
             PERFORM refresh_remote_copy((OLD.tiering ->> 'copy')::uuid);
             RETURN NULL;
         END IF;
-        UPDATE remote_copy SET state = 'released', changed = now(), problem = ''
-        WHERE id = (OLD.tiering ->> 'copy')::uuid;
+        -- If one statement has removed several of its versions, the first has passed it on already.
+        UPDATE remote_copy c SET state = 'released', changed = now(), problem = ''
+        WHERE c.id = (OLD.tiering ->> 'copy')::uuid
+          AND NOT EXISTS (SELECT FROM version v WHERE v.id = c.version_id AND v.tiering ->> 'copy' = c.id::text);
     END IF;
     RETURN NULL;
 END

@@ -1,4 +1,4 @@
-"""An Iceberg catalog must reach a copy after the files that it points to."""
+"""An Iceberg catalog must reach a copy after its files, and before the former one's are deleted."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ def held_back(mirror: Mirror) -> Q:
     if comparing.exclude(state=Mirror.State.VERIFYING).exists():
         return _IS_CATALOG
     failed = _files(mirror).exclude(last_error="").aggregate(first=Min("id"))["first"]
-    return Q(pk__in=()) if failed is None else _IS_CATALOG & Q(id__gt=failed)
+    first = None if failed is None else _first_catalog(mirror, Q(id__gt=failed))
+    if first is None:
+        return Q(pk__in=())
+    return Q(id__gte=first) & (_IS_CATALOG | Q(kind=PendingItem.VERSION, size=0))
 
 
 def rounds(mirror: Mirror, batch: list[PendingItem]) -> Iterator[list[PendingItem]]:
@@ -38,7 +41,14 @@ def rounds(mirror: Mirror, batch: list[PendingItem]) -> Iterator[list[PendingIte
     unsent = _files(mirror).exclude(id__in=[item.id for item in later])
     first = unsent.aggregate(first=Min("id"))["first"]
     yield [item for item in catalogs if first is None or item.id < first]
-    yield later
+    waiting = _first_catalog(mirror, Q(id__in=[item.id for item in catalogs]))
+    yield [item for item in later if waiting is None or item.id < waiting]
+
+
+def _first_catalog(mirror: Mirror, among: Q) -> int | None:
+    pending = PendingItem.objects.filter(_IS_CATALOG, among, mirror=mirror)
+    first: int | None = pending.aggregate(first=Min("id"))["first"]
+    return first
 
 
 def _files(mirror: Mirror) -> QuerySet[PendingItem]:

@@ -341,3 +341,28 @@ def test_a_mirror_sends_a_delete_only_after_the_newest_name(api, versioned, monk
         sender.add("version", [(marker.id, "a", 0)])
         sender.send_batch()
         assert (sent, sender.pending.exists()) == (expected, "a" not in sent)
+
+
+def test_renames_that_add_usage_stop_above_the_quota(api, versioned):
+    put(api, versioned, "a")
+    statements.changed("UPDATE bucket SET quota_bytes = 1 WHERE name = %s", versioned)
+
+    assert rename(api, versioned, "a", "d/a").status == 200
+    assert b"QuotaExceeded" in rename(api, versioned, "d/a").body
+    assert rename_folder(api, versioned) == "QuotaExceeded"
+    assert (usage(versioned), contents(api, versioned)) == ((2, 1), {"d/a": "a"})
+
+
+def test_a_remote_copy_stays_when_one_statement_removes_two_of_its_names(api, s3, tmp_path):
+    tiered = Tiered(api, tmp_path)
+    s3.put_bucket_versioning(Bucket=tiered.bucket, VersioningConfiguration={"Status": "Enabled"})
+    tiered.archive("a", b"cold")
+    rename(api, tiered.bucket)
+    rename(api, tiered.bucket, "b", "c")
+
+    former = list(tiered.versions.exclude(key="c").values_list("id", flat=True))
+    statements.changed("DELETE FROM version WHERE id = ANY (%s)", former)
+
+    copy = RemoteCopy.objects.get(tier_id=tiered.cold)
+    tiered.forget()
+    assert (copy.state, copy.version_id) == ("live", tiered.versions.get().id)
