@@ -6,14 +6,26 @@ from collections.abc import Iterator
 
 from django.db.models import Min, Q, QuerySet
 
-from buckets.configuration.iceberg import CATALOG_PREFIX
+from buckets.configuration.iceberg import CATALOG_PREFIX, IcebergCatalog
+from objstore_core.django_helpers import statements
 from objstore_features.namespace.models import Mirror, PendingItem
 
 _IS_CATALOG = Q(key__startswith=CATALOG_PREFIX)
+_HAS_DOCUMENT = "SELECT 1 FROM bucket_document WHERE bucket_id = %s AND kind = %s"
 
 
 def is_catalog(item: PendingItem) -> bool:
     return item.key.startswith(CATALOG_PREFIX)
+
+
+def may_wait(mirror: Mirror, items: list[PendingItem]) -> bool:
+    """Whether `held_back` can concern these items: a catalog, or deletes in a warehouse."""
+    if any(map(is_catalog, items)):
+        return True
+    has_deletes = any(item.kind == PendingItem.VERSION and not item.size for item in items)
+    return has_deletes and bool(
+        statements.rows(_HAS_DOCUMENT, mirror.bucket_id, IcebergCatalog.KIND)
+    )
 
 
 def held_back(mirror: Mirror) -> Q:
@@ -21,11 +33,12 @@ def held_back(mirror: Mirror) -> Q:
     comparing = Mirror.objects.filter(pk=mirror.pk, scan__has_key="key")
     if comparing.exclude(state=Mirror.State.VERIFYING).exists():
         return _IS_CATALOG
-    failed = _files(mirror).exclude(last_error="").aggregate(first=Min("id"))["first"]
-    first = None if failed is None else _first_catalog(mirror, Q(id__gt=failed))
+    versions = PendingItem.objects.filter(mirror=mirror, kind=PendingItem.VERSION)
+    failed = versions.exclude(last_error="").aggregate(first=Min("id"))["first"]
+    first = None if failed is None else _first_catalog(mirror, Q(id__gte=failed))
     if first is None:
         return Q(pk__in=())
-    return Q(id__gte=first) & (_IS_CATALOG | Q(kind=PendingItem.VERSION, size=0))
+    return Q(id__gt=failed, id__gte=first) & (_IS_CATALOG | Q(kind=PendingItem.VERSION, size=0))
 
 
 def rounds(mirror: Mirror, batch: list[PendingItem]) -> Iterator[list[PendingItem]]:

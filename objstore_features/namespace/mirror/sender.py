@@ -119,7 +119,7 @@ class Sender:
         """Whether it was all that was due."""
         due = self.pending.filter(Q(retry_at=None) | Q(retry_at__lte=clock.now())).order_by("id")
         candidates, batch, size = list(due[: BATCH_ITEMS + 1]), [], 0
-        if any(map(catalog_order.is_catalog, candidates)):
+        if catalog_order.may_wait(self.mirror, candidates):
             candidates = list(due.exclude(catalog_order.held_back(self.mirror))[: BATCH_ITEMS + 1])
         if any(item.kind == PendingItem.SETTINGS for item in candidates):
             self.begin()

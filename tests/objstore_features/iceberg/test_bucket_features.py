@@ -75,8 +75,11 @@ def test_a_replica_gets_the_catalog_but_never_serves_the_sources_files(
         replica.load_table("sales.t")
 
 
-def test_a_standby_keeps_the_files_of_its_catalog_until_it_has_the_next(bucket, monkeypatch):
-    sent, failing = [], {"t/new"}
+@pytest.mark.parametrize(("unsent", "early"), [("t/new", []), ("_iceberg/catalog", ["t/new"])])
+def test_a_standby_keeps_the_files_of_its_catalog_until_it_has_the_next(
+    catalog, bucket, monkeypatch, unsent, early
+):
+    sent, failing = [], {unsent}
 
     async def transfer(self, store, versions, uploads, gone):
         sent.extend(row["key"] for row in gone if row["key"] not in failing)
@@ -89,9 +92,9 @@ def test_a_standby_keeps_the_files_of_its_catalog_until_it_has_the_next(bucket, 
     sender.add("version", [(new_id(), key, size) for key, size in sizes.items()])
 
     sender.send_batch()
-    assert (sender.send_batch(), sent) == (True, [])
+    assert (sender.send_batch(), sent) == (True, early)
     failing.clear()
     sender.pending.update(retry_at=None)
-    sender.send_batch()
-    sender.send_batch()
+    for _ in sizes:
+        sender.send_batch()
     assert sent == list(sizes)
