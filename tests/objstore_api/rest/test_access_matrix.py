@@ -37,6 +37,7 @@ OWN |= {f"iam_{kind}_list" for kind in ("group", "role", "policy", "provider", "
 SELECTORS = {"tenant", "user", "bucket", "key", "prefix", "canned", "enabled", "expiration_days"}
 # Starting a batch job needs only the right to list; the job authorizes each key.
 READING_POSTS = {"explain", "presign", "batch", "select", "rules_preview"}
+BY_TABLE = {"iceberg_table", "iceberg_rows"}
 STATE = "SELECT (SELECT count(*) FROM change), (SELECT count(*) FROM audit), count(*) FROM job"
 
 CALLERS = {
@@ -106,7 +107,8 @@ def values(api, versioned):
         "node": "node-1",
         "cell": "west",
         "name": "name",
-        "prefix": "private",
+        "prefix": "private/",
+        "dest_prefix": "moved/",
         "action": "s3:GetObject",
         "destination": "arn:aws:s3:::backup",
     }
@@ -136,7 +138,8 @@ def requests_for(schema, values):
             body = example(schema, content["schema"], values) if content else b""
             resource = operation["operationId"].partition("_")[2]
             if resource not in PUBLIC:
-                yield resource, method.upper(), path.format(**escaped), body
+                query = f"?path={escaped['key']}" if resource in BY_TABLE else ""
+                yield resource, method.upper(), path.format(**escaped) + query, body
 
 
 def state():
@@ -206,6 +209,8 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
         "identity_mapping",
         "storage_class",
         "storage_class_dependents",
+        "iceberg_tables",
+        *BY_TABLE,
         "cdn_dependents",
         "cdn",
         "cdn_purge_list",
