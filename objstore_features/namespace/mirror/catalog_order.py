@@ -11,6 +11,7 @@ from objstore_core.django_helpers import statements
 from objstore_features.namespace.models import Mirror, PendingItem
 
 _IS_CATALOG = Q(key__startswith=CATALOG_PREFIX)
+_IS_DELETE = Q(kind=PendingItem.VERSION, size=0)  # or an empty object, which can wait as well
 _HAS_DOCUMENT = "SELECT 1 FROM bucket_document WHERE bucket_id = %s AND kind = %s"
 
 
@@ -32,13 +33,13 @@ def held_back(mirror: Mirror) -> Q:
     """The items that wait for a comparison to find all files, or for a file that has failed."""
     comparing = Mirror.objects.filter(pk=mirror.pk, scan__has_key="key")
     if comparing.exclude(state=Mirror.State.VERIFYING).exists():
-        return _IS_CATALOG
+        return _IS_CATALOG | _IS_DELETE
     versions = PendingItem.objects.filter(mirror=mirror, kind=PendingItem.VERSION)
     failed = versions.exclude(last_error="").aggregate(first=Min("id"))["first"]
     first = None if failed is None else _first_catalog(mirror, Q(id__gte=failed))
     if first is None:
         return Q(pk__in=())
-    return Q(id__gt=failed, id__gte=first) & (_IS_CATALOG | Q(kind=PendingItem.VERSION, size=0))
+    return Q(id__gt=failed, id__gte=first) & (_IS_CATALOG | _IS_DELETE)
 
 
 def rounds(mirror: Mirror, batch: list[PendingItem]) -> Iterator[list[PendingItem]]:
