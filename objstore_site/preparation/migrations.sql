@@ -722,6 +722,10 @@ ALTER TABLE "bucket" ADD COLUMN "needs_lease" boolean NULL;
 ALTER TABLE "bucket_document" DROP CONSTRAINT "bucket_document_kind";
 ALTER TABLE "bucket_document" ADD CONSTRAINT "bucket_document_kind" CHECK ("kind" IN ('accelerate', 'acl', 'analytics', 'cell_role', 'container_acl', 'container_metadata', 'cors', 'encryption', 'iceberg', 'intelligent_tiering', 'inventory', 'lifecycle', 'logging', 'metrics', 'notification', 'object_lock', 'ownership', 'policy', 'public_access', 'replication', 'request_payment', 'tagging', 'version_retention', 'website'));
 
+-- migration buckets.0014_audit_and_mfa_delete
+ALTER TABLE "bucket_document" DROP CONSTRAINT "bucket_document_kind";
+ALTER TABLE "bucket_document" ADD CONSTRAINT "bucket_document_kind" CHECK ("kind" IN ('accelerate', 'acl', 'analytics', 'audit', 'cell_role', 'container_acl', 'container_metadata', 'cors', 'encryption', 'iceberg', 'intelligent_tiering', 'inventory', 'lifecycle', 'logging', 'metrics', 'mfa_delete', 'notification', 'object_lock', 'ownership', 'policy', 'public_access', 'replication', 'request_payment', 'tagging', 'version_retention', 'website'));
+
 -- migration cdn.0001_initial
 CREATE TABLE "cdn" ("id" uuid NOT NULL PRIMARY KEY, "name" text NOT NULL UNIQUE, "kind" text NOT NULL, "urls" jsonb NOT NULL, "resource_id" text NOT NULL, "domain" text NOT NULL, "scheme" text NOT NULL, "port" integer NULL, "secret" bytea NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "tenant_id" uuid NULL);
 CREATE TABLE "cdn_attachment" ("bucket_id" uuid NOT NULL PRIMARY KEY, "bucket" text NOT NULL, "host" text NOT NULL UNIQUE, "ttl_s" integer NOT NULL, "cdn_id" uuid NOT NULL);
