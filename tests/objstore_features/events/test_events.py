@@ -13,8 +13,10 @@ from objstore_core.tenants.models import Audit
 from objstore_features.events import delivery, dispatch, senders
 from objstore_features.events.models import Delivery, EventTarget
 from storage_nodes.journal import feed
+from tests.support import sftp_clients
 from tests.support.commands import run_json
 from tests.support.dripping import HTTP_BODY, HTTP_HEAD, dripping
+from tests.support.in_process.sftp import running_sftp
 from tests.support.journals import settle
 from tests.support.local_store import free_ports, wait_for
 from tests.support.rabbitmq import SERVER, rabbitmq
@@ -48,6 +50,27 @@ def run(hook):
     with suppress(NotYet):
         list(deliver("hook", None, None))
     return [(r["s3"]["object"]["key"], r["s3"]["object"].get("size")) for r in hook.records]
+
+
+def test_changes_by_sftp_have_events(api, bucket, hook):
+    with (
+        running_sftp(api.site.store) as server,
+        sftp_clients.connected(server.port, api.key.access_key, api.key.secret_key) as sftp,
+    ):
+        sftp.chdir(bucket)
+        sftp_clients.put(sftp, "a", b"x")
+        sftp.rename("a", "b")
+        sftp.utime("b", (7, 7))
+        sftp.remove("b")
+    run(hook)
+    assert sorted((one["s3"]["object"]["key"], one["eventName"]) for one in hook.records) == [
+        ("a", "ObjectCreated:Put"),
+        ("a", "ObjectRemoved:Delete"),
+        ("b", "ObjectCreated:Copy"),
+        ("b", "ObjectCreated:Copy"),
+        ("b", "ObjectRemoved:Delete"),
+    ]
+    assert {one["requestParameters"]["sourceIPAddress"] for one in hook.records} == {"127.0.0.1"}
 
 
 def test_a_failing_event_holds_back_only_its_own_key(api, bucket, hook):

@@ -30,6 +30,7 @@ from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccessKey, SecondFactor
 from objstore_features.events import targets
 from objstore_features.events.senders import Destination
+from objstore_features.identity import host_keys
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers.remote_client import secret_of
 from objstore_site.keys import exporting, nodes, resealing, rotation, status
@@ -111,6 +112,7 @@ def store_secrets():
     other = Remote(name="other", is_objstore=True)
     other.secret = keyring().seal("remote secret", f"remote:{other.id}")
     other.save()
+    host_keys._stored("ed25519")
 
     def read():
         sealed_keys = [reference for _, reference in KmsKey.objects.get(name="local").versions]
@@ -121,6 +123,7 @@ def store_secrets():
             second_factor.setup_key(login, bytes(SecondFactor.objects.get().secret)),
             remote.open_options("COLD", bytes(StorageClass.objects.get(name="COLD").options)),
             secret_of(Remote.objects.get()),
+            host_keys._stored("ed25519"),
         )
 
     return read
@@ -149,7 +152,7 @@ def test_a_rotation_that_is_stopped_at_any_step_resumes_on_either_host(hosts, ki
             assert rotate(kind) == rotation.Result(Phase.FINISHED, is_installed=True)
         first, second = (keys_of(host, kind) for host in hosts)
         assert first.accepted == second.accepted == (first.current,) != (old,)
-        assert resealing.count() == Counter(current=7)
+        assert resealing.count() == Counter(current=8)
         if kind is Kind.NODE:
             for host in hosts:
                 with pytest.raises(CapabilityRefused):
@@ -241,7 +244,7 @@ def test_an_operator_installs_each_phase_where_the_keys_are_read_only(hosts, kin
             rotate(kind, output=output)
         shutil.copy(output, path_of(hosts[1], kind))
     assert len(keys_of(hosts[1], kind).generations) == 2
-    assert (read(), resealing.count()) == (secrets, Counter(current=7))
+    assert (read(), resealing.count()) == (secrets, Counter(current=8))
 
 
 def test_a_database_from_before_the_rotations_works_and_status_says_what_is_left(hosts, tmp_path):
@@ -261,7 +264,7 @@ def test_a_database_from_before_the_rotations_works_and_status_says_what_is_left
     keyring().verify()
     assert (read(), cluster_key()) == (secrets, keyfile.load(path_of(hosts[0], Kind.NODE)))
     report = run_json("keys", "status")
-    assert report["secrets"] == {"current": 6, "outdated": 1, "unreadable": 0}
+    assert report["secrets"] == {"current": 7, "outdated": 1, "unreadable": 0}
     export, outdated = (finding["problem"] for finding in report["findings"])
     assert "older than the last rotation" in export
     assert "earlier master key" in outdated

@@ -8,6 +8,7 @@ from objstore_core.base.errors import InvalidRequest
 from objstore_features.namespace.directory import cells
 from tests.support.cells import error_code
 from tests.support.issuer import running_issuer
+from tests.support.sftp_clients import connected
 from tests.support.slapd import PASSWORD, running_slapd
 
 pytestmark = pytest.mark.cluster
@@ -25,6 +26,8 @@ def test_a_person_who_leaves_a_group_loses_its_access_in_every_cell(east, west, 
         }
         for bucket, s3 in clients.items():
             s3.put_object(Bucket=bucket, Key="k")
+        with connected(west.store.sftp_port, "analyst", PASSWORD) as sftp:
+            assert [sftp.listdir(bucket) for bucket in clients] == [["k"], ["k"]]
 
         slapd.set_members(slapd.data)
         west.rest("POST", "identity-sources/corp/sync", json={})
