@@ -14,7 +14,7 @@ import msgspec
 import psycopg
 
 from objects.access.requester import Requester
-from objects.services.files import changes, dispatch, entries
+from objects.services.files import changes, dispatch, entries, uploads
 from objects.store import Store
 from objects.values.client import ClientInfo
 from objstore_api.sftp.allowance import Allowance
@@ -22,9 +22,17 @@ from objstore_api.sftp.logins import Login
 from objstore_api.sftp.paths import Place
 from objstore_api.sftp.reporting import Call, Reporter
 from objstore_core.base import backoff
-from objstore_core.base.errors import InternalError, ServiceUnavailable, SlowDown, StoreError
+from objstore_core.base.errors import (
+    DatabaseUnavailable,
+    InternalError,
+    RateLimited,
+    ServiceUnavailable,
+    SlowDown,
+    StoreError,
+)
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.tenants.principal import is_access_key
 from objstore_features.namespace import membership, remote_objects
 from objstore_features.namespace.routing import isolation_error, router_of
 
@@ -33,6 +41,9 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 _MEMORY_ATTEMPTS = 30
+_RETRY_S = 30.0
+# After an unknown outcome, repeating these could act on a later file, or report the wrong error.
+_NOT_REPEATABLE = (changes.make_folder, changes.remove_folder, changes.remove_file, changes.move)
 
 
 @dataclass(frozen=True)
@@ -60,10 +71,21 @@ class Client:
         return Call(operation, place, who, self.login.caller, monotonic())
 
     async def run(self, call: Call, **arguments: Any) -> Any:
-        """The result of a call from `begin`."""
+        """The result of a call from `begin`. SFTP clients do not retry, so this does."""
         name, principal = call.operation.name, call.caller.key_id
+        attempts, deadline = 0, None
         with acting_as(RequestContext(name, principal, call.request_id, call.peer, "sftp")):
-            return await self.guard(call, self._route(call, arguments))
+            while True:
+                if "body" in arguments:
+                    arguments["body"].rewind()
+                try:
+                    return await self.guard(call, self._route(call, arguments))
+                except StoreError as error:
+                    attempts, deadline = attempts + 1, deadline or monotonic() + _RETRY_S
+                    if monotonic() >= deadline or not _may_repeat(call, arguments, error):
+                        raise
+                await asyncio.sleep(backoff.delay_s(attempts, 0.1, 2))
+                call.who, call.error = Requester(principal, self.info), None
 
     async def guard(self, call: Call, work: Awaitable[T]) -> T:
         """Await a step of a call, unless it stalls, and note its failure."""
@@ -73,7 +95,7 @@ class Client:
         except StoreError as error:
             call.error = error
         except psycopg.OperationalError:
-            call.error = ServiceUnavailable("The database is unreachable. Try again.")
+            call.error = DatabaseUnavailable()
         except Exception:
             log.exception("Request failed", extra={"request_id": call.request_id})
             call.error = InternalError()
@@ -91,7 +113,9 @@ class Client:
         self.memory.give_back(self.login.caller.user_id, size_bytes)
 
     async def _route(self, call: Call, arguments: dict[str, Any]) -> Any:
-        service, (bucket, key, _) = call.operation.service, call.place
+        service, (bucket, key, *_) = call.operation.service, call.place
+        if is_access_key(call.caller.key_id) and service is not uploads.abort_upload:
+            await self.login.confirm(self.store)
         if (cell := await self._other_cell(call)) is None:
             return await dispatch.run(
                 self.store, call.who, service.__name__, bucket, key, arguments
@@ -113,6 +137,14 @@ class Client:
         if home is None and call.operation.service is changes.make_folder and not call.place.key:
             home = await router.of_new_bucket(here, None)
         return None if home is None or home.cell == here.cell else home.cell
+
+
+def _may_repeat(call: Call, arguments: dict[str, Any], error: StoreError) -> bool:
+    service = call.operation.service
+    is_conditional = service is uploads.write_file and not arguments["overwrites"]
+    if is_conditional or service in _NOT_REPEATABLE:
+        return isinstance(error, ServiceUnavailable | SlowDown)  # refusals, as during a move
+    return error.public.status == 503 and not isinstance(error, RateLimited)  # that has waited
 
 
 @cache

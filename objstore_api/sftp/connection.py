@@ -101,7 +101,7 @@ class Connection(asyncssh.SSHServer):
             self.end("The connection was idle for too long.")
             return
         try:
-            await self._server.authenticator.confirm(self._client.login.caller.key_id)
+            await self._client.login.confirm(self._server.store)
         except StoreError as error:
             if error.status < 500:
                 self.end("The credential is no longer valid.")

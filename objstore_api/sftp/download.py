@@ -42,7 +42,14 @@ class Download:
                 self._confirmed_at = monotonic()
             if self._stream is None or not self._start <= offset <= self._stop + _NEAR_BYTES:
                 await self._seek(offset)
-            await self._fill(offset, stop)
+            try:
+                await self._fill(offset, stop)
+            except StoreError as error:
+                if error.public.status < 500:
+                    raise
+                # The stream can end while the client pauses, or when the bucket moves.
+                await self._seek(offset)
+                await self._fill(offset, stop)
         except StoreError:
             await self.close()
             raise

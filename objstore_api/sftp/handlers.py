@@ -37,6 +37,9 @@ class Handlers:
         self._numbers = count()
         # The last paths that were removed. A folder without a marker vanishes with its last file.
         self._removed: deque[str] = deque(maxlen=64)
+        # Paramiko hides a failed close. Its check of the size would accept an older file.
+        self._hides_failures = "paramiko" in client.info.headers["user-agent"]
+        self._failed_close: dict[Place, StoreError] = {}
         self._by_kind: dict[int | bytes, Callable[[Packet], Awaitable[Reply | None]]] = {
             Kind.OPEN: self._open,
             Kind.CLOSE: self._close,
@@ -60,6 +63,8 @@ class Handlers:
 
     async def serve(self, kind: int, packet: Packet) -> Reply:
         """The response, unless it raises a `StoreError`."""
+        if kind != Kind.STAT:
+            self._failed_close.clear()
         handler = self._by_kind.get(packet.string() if kind == Kind.EXTENDED else kind)
         if handler is None:
             raise OperationNotImplemented("Links and this kind of request are not supported.")
@@ -87,6 +92,10 @@ class Handlers:
         try:
             if isinstance(file, Upload):
                 await file.commit()
+        except StoreError as error:
+            if self._hides_failures:
+                self._failed_close[file.place] = error
+            raise
         finally:
             await self.open.pop(handle).close()
 
@@ -110,7 +119,9 @@ class Handlers:
             raise
 
     async def _stat(self, packet: Packet) -> Reply:
-        return Kind.ATTRS, [wire.attributes(await self._describe(self._place(packet)))]
+        if failure := self._failed_close.pop(place := self._place(packet), None):
+            raise failure
+        return Kind.ATTRS, [wire.attributes(await self._describe(place))]
 
     async def _fstat(self, packet: Packet) -> Reply:
         return Kind.ATTRS, [wire.attributes(self._file(packet.string()).entry)]
@@ -141,6 +152,7 @@ class Handlers:
 
     async def _remove(self, packet: Packet) -> None:
         place = self._changeable(packet)
+        place.require_file_name()
         await self._client.call(changes.remove_file, place)
         self._removed.append(place.path)
 
@@ -166,6 +178,9 @@ class Handlers:
         source, target = self._changeable(packet), self._changeable(packet)
         if source.bucket != target.bucket or not (source.key and target.key):
             raise OperationNotImplemented("Files and folders can be renamed only within a bucket.")
+        for place in (source, target):
+            if place.names_folder and not (await self._client.call(entries.stat, source)).is_folder:
+                place.require_file_name()
         await self._client.call(changes.move, source, target=target.key, overwrites=overwrites)
         self._removed.append(source.path)
 
@@ -179,8 +194,15 @@ class Handlers:
     async def _describe(self, place: Place) -> Entry:
         if place.is_root:
             return Entry()
-        upload = self._upload_at(place)
-        return upload.entry if upload else await self._client.call(entries.stat, place)
+        if upload := self._upload_at(place):
+            return upload.entry
+        try:
+            return await self._client.call(entries.stat, place)
+        except AccessDenied:
+            if not place.names_folder:
+                raise
+            # This reveals nothing, and lets those who may only write `put file folder/`.
+            return Entry()
 
     async def _set(self, place: Place, given: Attributes) -> None:
         """Uploads send permissions along with times, and for folders. Only `chmod` is refused."""

@@ -21,10 +21,19 @@ _PROTOCOL = "SFTP"
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """`caller` is for logs only: every service looks the credential up again."""
+    """`caller` is as it was at the log-in: every service looks the credential up again."""
 
     caller: Caller
     root: str = ""
+
+    async def confirm(self, store: Store) -> None:
+        """Raise unless the credential is valid now. An access key's id can outlive its secret."""
+        then, now = self.caller, (await store.look(Question(self.caller.key_id))).caller
+        if now is None or now.user_id != then.user_id:
+            raise InvalidAccessKeyId()
+        if is_access_key(then.key_id) and now.secret != then.secret:
+            raise InvalidAccessKeyId("The access key has a new secret. Log in again.")
+        admission.check_standing(now)
 
 
 class Authenticator:
@@ -40,7 +49,7 @@ class Authenticator:
         key = await self._store.ask(ssh_keys.find, name, fingerprint)
         if key is None:
             raise InvalidAccessKeyId("The user has no such SSH key.")
-        return Login(await self.confirm(ssh_credential(key.id, key.user_id)), key.root)
+        return Login(await self._valid(ssh_credential(key.id, key.user_id)), key.root)
 
     async def by_password(self, name: str, password: str, address: str) -> Login:
         """As at MinIO, the suffixes `=svc` and `=ldap` choose between a key and the directory."""
@@ -51,9 +60,9 @@ class Authenticator:
                 return Login(await self._check_secret(caller, key_id, password, address))
         name = name.removesuffix("=ldap")
         credential = await remote_logins.log_in(self._store, name, password, address)
-        return Login(await self.confirm(credential))
+        return Login(await self._valid(credential))
 
-    async def confirm(self, credential: str) -> Caller:
+    async def _valid(self, credential: str) -> Caller:
         """The caller, if the credential is valid now."""
         if (caller := await self._find(credential)) is None:
             raise InvalidAccessKeyId()

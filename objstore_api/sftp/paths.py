@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
 
 _MAX_PATH_BYTES = 4096
 
@@ -15,10 +15,16 @@ class Place(NamedTuple):
     bucket: str
     key: str
     path: str
+    names_folder: bool = False
 
     @property
     def is_root(self) -> bool:
         return self.path == "/"
+
+    def require_file_name(self) -> None:
+        """`put a missing/` must not create the file `missing`, which the next one would replace."""
+        if self.names_folder:
+            raise InvalidRequest("A file's name cannot end in a slash. Does the folder exist?")
 
 
 def resolve(root: str, path: bytes) -> Place:
@@ -36,4 +42,4 @@ def resolve(root: str, path: bytes) -> Place:
         elif name not in ("", "."):
             names.append(name)
     bucket, _, key = "/".join([root, *names] if root else names).partition("/")
-    return Place(bucket, key, "/" + "/".join(names))
+    return Place(bucket, key, "/" + "/".join(names), text.endswith(("/", "/.", "/..")))

@@ -97,6 +97,8 @@ class Session(asyncssh.SSHServerSession[bytes]):
         turn_began = monotonic()
         while (packet := await self._receive()) is not None:
             kind, request_id = packet.number(1), packet.number()
+            if kind in (Kind.READ, Kind.READDIR) and self._channel.is_closing():
+                continue
             if kind == Kind.INIT:
                 offered = [wire.string(name) + wire.string(b"1") for name in EXTENSIONS]
                 response = wire.encode(_VERSION, (Kind.VERSION, offered))

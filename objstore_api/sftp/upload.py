@@ -8,12 +8,11 @@ from contextlib import suppress
 
 from objects.services.files import uploads
 from objects.services.files.changes import EXISTS
-from objects.services.files.entries import Entry
+from objects.services.files.entries import REPLACED, Entry
 from objects.services.multipart_uploads.concurrent_upload import MAX_PARTS
 from objstore_api.sftp.client import Client
 from objstore_api.sftp.paths import Place
 from objstore_api.sftp.wire import Attributes, Mode
-from objstore_core.base import backoff
 from objstore_core.base.errors import (
     EntityTooLarge,
     InvalidRequest,
@@ -29,7 +28,6 @@ PART_BYTES = 8 << 20
 # Writes that wait for an earlier one. Each counts with the overhead of its Python objects.
 MAX_EARLY_BYTES, _OVERHEAD_BYTES = 64 << 20, 256
 _IN_FLIGHT_BYTES = 24 << 20
-_ATTEMPTS = 4
 _ONLY_WHOLE = "An object cannot be changed in place or appended to. Upload the whole file."
 
 
@@ -49,10 +47,9 @@ class Part:
             self._flush()
         self._tail += data
 
-    def rewound(self) -> Part:
+    def rewind(self) -> None:
         self._flush()
         self._next = 0
-        return self
 
     async def read(self) -> bytes:
         progress.advance()
@@ -88,6 +85,7 @@ class Upload:
         """Refuses all that it can now, since some clients ignore an error at the close."""
         if place.is_root or not place.key:
             raise InvalidRequest("A file needs a name inside a bucket.")
+        place.require_file_name()
         present = await client.call(uploads.prepare_write, place)
         if present is None and Mode.CREATE not in mode:
             raise NoSuchKey()
@@ -135,12 +133,14 @@ class Upload:
             raise OperationNotImplemented(
                 f"The file was not stored, because its writes overlap or leave a gap. {_ONLY_WHOLE}"
             )
-        # A client that may not see the present file could have meant to keep some of it.
-        overwrites = not self._is_exclusive and (self._is_truncated or self._present is not None)
-        call, how = self._client.call, {"modified_s": self._modified_s, "overwrites": overwrites}
+        # Without truncation, the client means to keep any bytes that it has not seen.
+        overwrites = self._is_truncated and not self._is_exclusive
+        replaces = self._present.etag if self._present else ""
+        call = self._client.call
+        how = {"modified_s": self._modified_s, "overwrites": overwrites, "replaces": replaces}
         try:
             if self._upload_id is None:
-                await call(uploads.write_file, self.place, body=self._part.rewound(), **how)
+                await call(uploads.write_file, self.place, body=self._part, **how)
                 return
             await self._send_part()
             await self._wait_for_parts(0)
@@ -148,7 +148,7 @@ class Upload:
             await call(uploads.complete_upload, self.place, **parts, **how)
             self._upload_id = None
         except PreconditionFailed:
-            raise PreconditionFailed(EXISTS) from None
+            raise PreconditionFailed(REPLACED if replaces else EXISTS) from None
 
     async def close(self) -> None:
         """Drop whatever has not been committed."""
@@ -203,19 +203,11 @@ class Upload:
             self._etags.append(await self._storing.popleft())
 
     async def _store(self, number: int, part: Part) -> str:
-        """An S3 client would repeat a part after a 503, and an SFTP client cannot."""
-        named, attempt = {"upload_id": self._upload_id, "number": number}, 0
+        named = {"upload_id": self._upload_id, "number": number}
         try:
-            while True:
-                try:
-                    return await self._client.call(
-                        uploads.write_part, self.place, body=part.rewound(), **named
-                    )
-                except StoreError as error:
-                    attempt += 1
-                    if error.public.status != 503 or attempt == _ATTEMPTS:
-                        self.failure = error
-                        raise
-                await asyncio.sleep(backoff.delay_s(attempt, 0.5, 4))
+            return await self._client.call(uploads.write_part, self.place, body=part, **named)
+        except StoreError as error:
+            self.failure = error
+            raise
         finally:
             self._client.release(part.length)

@@ -137,6 +137,8 @@ def status_of(error: StoreError) -> tuple[Status, str]:
     """The code and the message that a client gets."""
     if isinstance(error, errors.NoSuchKey | errors.NoSuchBucket):
         return Status.NO_SUCH_FILE, "No such file or folder."
+    if isinstance(error, errors.UnknownOutcome):
+        return Status.FAILURE, error.says
     message = error.public.says if error.seen_as else error.message
     if isinstance(error, errors.OperationNotImplemented):
         return Status.UNSUPPORTED, message

@@ -31,7 +31,12 @@ from objects.values.client import ClientInfo
 from objects.values.envelope import SSE_C, EncryptionRequest
 from objstore_core.base import request_context
 from objstore_core.base.db.pools import MISC
-from objstore_core.base.errors import CellUnavailable, OperationAborted, StoreError
+from objstore_core.base.errors import (
+    CellUnavailable,
+    OperationAborted,
+    ServiceUnavailable,
+    StoreError,
+)
 from objstore_core.base.io.streams import Body
 from objstore_core.base.ranges import ByteRange
 from objstore_features.namespace import membership
@@ -186,7 +191,10 @@ async def run_file_service(
 ) -> Any:
     if (here := await _membership(store)).is_isolated:
         raise isolation_error(here)
-    await _require_home(store, bucket)
+    try:
+        await _require_home(store, bucket)
+    except CellUnavailable as error:  # which would mean that the service may have run
+        raise ServiceUnavailable(error.message) from None
     if "body" in arguments:
         arguments["body"] = data
     # By name: a store without SFTP does not load its services.

@@ -20,6 +20,7 @@ from objstore_core.base.ranges import ByteRange
 # The user metadata in which rclone and s3fs keep a modification time too, in seconds.
 MTIME = "mtime"
 PAGE_SIZE = 1000
+REPLACED = "The file was replaced while it was open."
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,10 @@ class Entry:
     @property
     def is_folder(self) -> bool:
         return self.size is None
+
+    @property
+    def etag(self) -> str:
+        return self.revision.rpartition(":")[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +116,7 @@ async def read_file(
     """The bytes from `start` on, of the file that `open_file` described."""
     readable = await read.find(store, who, bucket, key)
     if _file(readable.version).revision != revision:
-        raise OperationAborted("The file was replaced while it was open.")
+        raise OperationAborted(REPLACED)
     return await readable.open(store, ByteRange(start, readable.version.size))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import mimetypes
+import re
 from dataclasses import replace
 
 from objects.access.requester import Requester, system
@@ -12,9 +13,12 @@ from objects.services.multipart_uploads import multipart
 from objects.services.multipart_uploads.concurrent_upload import UploadedPart
 from objects.services.versions import write
 from objects.store import Store
-from objects.values.draft import UNCONDITIONAL, Draft
+from objects.values.draft import UNCONDITIONAL, Conditions, Draft
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.io.streams import Body
+
+# WinSCP and rclone upload under such a name, and their rename keeps the content type.
+_TEMPORARY_SUFFIX = re.compile(r"\.(filepart|[0-9a-z]{8}\.partial)$")
 
 
 async def prepare_write(store: Store, who: Requester, bucket: str, key: str) -> Entry | None:
@@ -34,9 +38,10 @@ async def write_file(
     body: Body,
     modified_s: int | None,
     overwrites: bool,
+    replaces: str,
 ) -> None:
-    """Store a whole file."""
-    conditions = UNCONDITIONAL if overwrites else IF_ABSENT
+    """Store a whole file. Unless it `overwrites`, it `replaces` only a file with that ETag."""
+    conditions = _conditions(overwrites, replaces)
     draft = replace(_draft(key), metadata=_metadata(modified_s), conditions=conditions)
     await write.put(store, who, bucket, key, body, draft)
 
@@ -63,6 +68,7 @@ async def complete_upload(
     etags: list[str],
     modified_s: int | None,
     overwrites: bool,
+    replaces: str,
 ) -> None:
     """Make the parts the file."""
     await multipart.complete(
@@ -72,7 +78,7 @@ async def complete_upload(
         key,
         upload_id,
         [UploadedPart(number, etag) for number, etag in enumerate(etags, 1)],
-        conditions=UNCONDITIONAL if overwrites else IF_ABSENT,
+        conditions=_conditions(overwrites, replaces),
         metadata=_metadata(modified_s),
     )
 
@@ -82,8 +88,14 @@ async def abort_upload(store: Store, who: Requester, bucket: str, key: str, uplo
     await multipart.abort(store, system(), bucket, key, upload_id)
 
 
+def _conditions(overwrites: bool, replaces: str) -> Conditions:
+    if overwrites:
+        return UNCONDITIONAL
+    return Conditions(if_match=replaces) if replaces else IF_ABSENT
+
+
 def _draft(key: str) -> Draft:
-    content_type, encoding = mimetypes.guess_type(f"/{key}")
+    content_type, encoding = mimetypes.guess_type(_TEMPORARY_SUFFIX.sub("", f"/{key}"))
     return Draft(headers={"content-type": content_type} if content_type and not encoding else {})
 
 

@@ -10,6 +10,7 @@ from objects.services.access_logs import delivery
 from objstore_api.sftp.allowance import Allowance
 from objstore_api.sftp.connection import Connection
 from objstore_core.base.config import config
+from objstore_core.tenants import credentials
 from objstore_features.identity import throttle
 from tests.support.in_process.sftp import running_sftp
 from tests.support.local_store import wait_for
@@ -128,6 +129,21 @@ def test_a_revocation_reaches_open_files_and_then_ends_the_connection(
     wait_for(lambda: sftp.get_channel().closed, "the end of the connection")
     with pytest.raises(paramiko.AuthenticationException):
         connect(key["login"], pair)
+
+
+def test_a_new_secret_ends_the_access_of_the_old_one(connect, api, s3, bucket, monkeypatch):
+    key = credentials.issue_key(api.user, "test")
+    sftp = connect(key.access_key, key.secret_key)
+    writing = sftp.open(f"{bucket}/f", "w")
+    writing.write(bytes(250_000))
+    with monkeypatch.context() as patched:
+        patched.setattr(Connection, "end", lambda *_: None)
+        credentials.ensure(api.user, key_id=key.access_key, secret="another-long-secret")
+        for attempt in (lambda: close(writing), sftp.listdir):
+            with pytest.raises(PermissionError):
+                attempt()
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
+    wait_for(lambda: sftp.get_channel().closed, "the end of the connection")
 
 
 def test_one_user_cannot_take_all_connections_or_memory(connect, server, api, other, monkeypatch):

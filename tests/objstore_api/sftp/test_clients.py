@@ -1,5 +1,6 @@
 """OpenSSH's `sftp` and `scp`, and rclone."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -59,6 +60,7 @@ def test_sftp(run, tmp_path, s3, bucket):
     assert contents(tmp_path / "moved") == contents(tmp_path / "tree")
     said = run("sftp", "-b-", HOST, script="reput tree/large new-name", fails=True)
     assert "Upload the whole file" in said
+    assert "slash" in run("sftp", "-b-", HOST, script="put tree/small missing/", fails=True)
     assert s3.head_object(Bucket=bucket, Key="new-name")["ContentLength"] == 10
 
 
@@ -77,3 +79,15 @@ def test_rclone(run, tmp_path, s3, bucket):
     assert contents(tmp_path / "back") == contents(tmp_path / "tree")
     run("rclone", "purge", ":sftp:moved")
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
+
+
+def test_a_drop_box_takes_a_file_for_a_folder_that_cannot_be_seen(run, s3, bucket):
+    deny = {"Effect": "Deny", "Principal": "*", "Action": ["s3:GetObject", "s3:ListBucket"]}
+    deny["Resource"] = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [deny]}))
+    run("sftp", "-b-", HOST, script="put tree/small in/")
+    run("scp", "-s", "tree/zero", f"{HOST}:in/")
+    run("sftp", "-b-", HOST, script="get in/small", fails=True)
+    s3.delete_bucket_policy(Bucket=bucket)
+    listed = s3.list_objects_v2(Bucket=bucket)["Contents"]
+    assert [one["Key"] for one in listed] == ["in/small", "in/zero"]
