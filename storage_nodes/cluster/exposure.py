@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
+from uuid import UUID
 
 from django.db.models import Q
 
@@ -11,6 +12,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import journal_placement
+from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import machine_of
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.tolerance import losses_survived
@@ -136,6 +138,25 @@ def summary(
         level = (*topology.tolerance(nodes, needed), len(nodes) < width)
         totals.setdefault(level, Counter()).update(segments=count, size_bytes=size)
     return _summary_of(totals)
+
+
+def by_disk(drives: Sequence[DriveView], version_id: UUID | None = None) -> list[Any]:
+    """All data, or a version's, grouped by how its shards on these drives share disks.
+
+    A row has the policy, the shards on each disk, the shards needed, the segments and their bytes.
+    """
+    numbers = {one.disk: one.id for one in drives}
+    disks = {one.id: numbers[one.disk] for one in drives}
+    of_version = "SELECT segment_id, sum(length) FROM extent WHERE version_id = %(id)s GROUP BY 1"
+    return statements.rows(
+        "SELECT storage_policy,"
+        f" ARRAY(SELECT count(*) FROM unnest({_READABLE}) disk GROUP BY disk ORDER BY 1 DESC),"
+        f" {NEEDED}, count(*), sum(bytes)::bigint FROM segment"
+        f" JOIN ({of_version if version_id else _ALL}) AS scope (id, bytes) USING (id)"
+        " GROUP BY 1, 2, 3",
+        nodes=[disks.get(drive + 1, 0) for drive in range(max(disks, default=1))],
+        id=version_id,
+    )
 
 
 def merged(levels: Iterable[dict[str, Any]]) -> dict[str, Any]:

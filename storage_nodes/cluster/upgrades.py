@@ -14,7 +14,7 @@ _TIMEOUT_S = 5.0
 
 
 def require_on_all_hosts(feature: str, consequence: str) -> None:
-    """`OperationAborted` if a node does not report the feature. Call it outside a transaction.
+    """`OperationAborted` if a node does not report the feature. It can take five seconds.
 
     A node that does not answer passes, so that a lost host does not block the operator.
     """

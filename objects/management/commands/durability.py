@@ -7,7 +7,9 @@ from django.core.management.base import CommandError
 from buckets import control
 from objects.models import Version
 from objects.services.reports import durability_report
+from objects.services.reports.risk.text import odds
 from objects.values.wire import version_id
+from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
 from objstore_core.jobs.progress_bar import wait_with_progress
 from storage_nodes.cluster import exposure
@@ -49,7 +51,13 @@ class Command(NounCommand):
         shards = [
             {"segment": one["id"], **shard} for one in report["segments"] for shard in one["shards"]
         ]
-        return report if options["json"] else f"{_levels(report)}\n\n{table(shards)}"
+        text = f"{_levels(report)}\n\n{table(shards)}"
+        if report["yearly_loss"] is not None:
+            text = (
+                f"It survives the loss of {counted(report['spare_disks'], 'physical disk')}."
+                f" Chance of losing it in a year: {odds(report['yearly_loss'])}.\n\n{text}"
+            )
+        return report if options["json"] else text
 
     def bucket(self, options: Options) -> Answer:
         report = durability_report.of_bucket(control.get(options["bucket"]).id)

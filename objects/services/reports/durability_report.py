@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from uuid import UUID
 
+from objects.services.reports.risk import estimate
 from objects.values.wire import shown
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import SCRUB
@@ -49,6 +50,7 @@ def of_version(version_id: UUID, after: UUID | None = None) -> dict[str, Any]:
     results = SegmentCheck.objects.in_bulk([row.id for row in page])
     return {
         **exposure.summary(_OF_VERSION, id=version_id),
+        **estimate.of_version(version_id),
         "verifying": verifying,
         "segments": [_segment(row, drives, results.get(row.id)) for row in page],
         "next_after": page[-1].id if len(rows) > len(page) else None,

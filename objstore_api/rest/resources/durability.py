@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import fields
+from typing import Any
 from uuid import UUID
 
 from drf_spectacular.utils import extend_schema
@@ -11,6 +13,8 @@ from rest_framework.response import Response
 
 from objects.services import buckets
 from objects.services.reports import durability_report
+from objects.services.reports.risk import estimate
+from objects.services.reports.risk.model import Assumptions
 from objects.services.versions import read
 from objstore_api.rest.resources.objects import VersionQuery
 from objstore_api.rest.router import route
@@ -66,6 +70,10 @@ class SegmentSerializer(Shape):
 
 
 class ObjectShardsSerializer(RedundancySerializer):
+    spare_disks = serializers.IntegerField(
+        allow_null=True, help_text="Losses of disks that it survives. Drives may share a disk."
+    )
+    yearly_loss = serializers.FloatField(allow_null=True, help_text="The estimated probability.")
     verifying = serializers.BooleanField()
     segments = SegmentSerializer(many=True)
     next_after = serializers.UUIDField(allow_null=True)
@@ -79,6 +87,29 @@ class WhatIfSerializer(ClusterRedundancySerializer):
     examples = serializers.ListField(
         child=serializers.DictField(), help_text="`bucket`, `key` and `version_id`."
     )
+
+
+class DurabilitySerializer(Shape):
+    yearly_loss = serializers.FloatField(help_text="The probability of losing any data in a year.")
+    causes = serializers.DictField(child=serializers.FloatField())
+    yearly_downtime_s = serializers.FloatField(allow_null=True)
+    availability = serializers.FloatField(allow_null=True)
+    for_durability = serializers.ListField(
+        child=serializers.DictField(), help_text="`change` and its `yearly_loss`, the best first."
+    )
+    for_availability = serializers.ListField(
+        child=serializers.DictField(), help_text="`change` and its `yearly_downtime_s`."
+    )
+    store = serializers.DictField(help_text="The inputs that come from the store.")
+    assumptions = serializers.DictField()
+
+
+class DurabilityQuery(Shape):
+    def get_fields(self) -> dict[str, Any]:
+        return {
+            one.name: serializers.FloatField(required=False, help_text=f"{one.metadata['label']}.")
+            for one in fields(Assumptions)
+        }
 
 
 class ShardsQuery(VersionQuery):
@@ -132,6 +163,14 @@ class ClusterRedundancyView(ApiView):
     def get(self, request: Request) -> Response:
         """The stored bytes at each level of redundancy, and the journal's tolerance."""
         return Response(exposure.of_store())
+
+
+@route("cluster/durability")
+class ClusterDurabilityView(ApiView):
+    @extend_schema(parameters=[DurabilityQuery], responses=DurabilitySerializer)
+    def get(self, request: Request) -> Response:
+        """Estimate the cluster's durability and availability. Correlated failures are left out."""
+        return Response(estimate.of_store(Assumptions(**self.query(DurabilityQuery))))
 
 
 @route("cluster/what-if")

@@ -19,6 +19,7 @@ from objstore_site.failover import selection
 from objstore_site.failover.site import Site
 from objstore_site.hosts import commands, joining, membership, proxy_config, service
 from objstore_site.local.complaint import Complaint
+from objstore_site.status import durability
 from storage_nodes.cluster import registration, space
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
@@ -60,6 +61,7 @@ class Command(NounCommand):
                 help="failure domain; default: the host's name",
             )
         self.verb("members", service.members, "Show the hosts, the primary and standby lag.")
+        durability.declare(self)
         commands.declare(self)
         proxy_config.declare(self)
 

@@ -1,13 +1,17 @@
 """Status, what-if, the dashboard and the metrics count the journal and open packs."""
 
+from datetime import timedelta
 from uuid import UUID
 
 import pytest
+from django.db.models import F
 
+from objects.services.reports import durability_report
 from objstore_api.dashboard import attention
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
-from storage_nodes.models import Node
+from objstore_core.jobs.models import JobDone
+from storage_nodes.models import Drive, Node, Segment
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json
 from workers.runtime import gauges
@@ -56,6 +60,41 @@ def test_a_journal_on_one_node_limits_every_report(spread):
 
     assert survived_nodes() == (1, 1)
     assert "could still be rebuilt" in run("durability", "what-if", "--node", "node-1")
+
+
+def test_the_estimates_count_disks_and_not_drives(spread):
+    def estimates():
+        of_object = durability_report.of_version(statements.one("SELECT version_id FROM extent"))
+        return run_json("cluster", "durability", "--failure-percent", "1%"), of_object
+
+    open_pack(spread[::4])
+    Node.objects.update(host="one")
+    Drive.objects.update(device=1, size_bytes=10**12)
+    store, of_object = estimates()
+    assert store["causes"]["disks"] == pytest.approx(0.01, rel=0.01)
+    assert any("disk" in one["change"] for one in store["for_durability"])
+    assert (of_object["spare_disks"], round(of_object["yearly_loss"], 2)) == (0, 0.02)
+
+    Drive.objects.update(device=F("id"))
+    store, of_object = estimates()
+    assert 0 < store["causes"]["disks"] < 1e-9
+    assert of_object["spare_disks"] == 2
+
+
+def test_the_repair_rate_counts_overlapping_jobs_once(spread):
+    assert "25.0 MB/s (assumed)" in run("cluster", "durability")
+    Segment.objects.update(size=600 * 10**6)
+    for _ in range(2):
+        JobDone.objects.create(
+            family="repair",
+            subject=str(UUID(int=1)),
+            done=1,
+            outcome="done",
+            run_at=(now := statements.one("SELECT now()")) - timedelta(seconds=4),
+            finished=now,
+        )
+
+    assert "50.0 MB/s (measured)" in run("cluster", "durability")
 
 
 def test_without_a_snapshot_nothing_is_promised_and_nothing_is_called_unreadable(spread):

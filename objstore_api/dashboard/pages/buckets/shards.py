@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 
 from django.http import HttpRequest, HttpResponse
 
-from objstore_api.dashboard.attention import shared_disk_warning
+from objects.services.reports.risk.text import odds
 from objstore_api.dashboard.pages.buckets.base import BucketPage
 from objstore_api.dashboard.router import page
 
@@ -33,7 +33,7 @@ class ShardsView(BucketPage):
         checks = [shard["verified_at"] for shard in shards]
         context = {
             "report": report,
-            "shares_disks": bool(shared_disk_warning()),
+            "odds": odds(report["yearly_loss"] or 0),
             "drives": [
                 {"zone": zone, "id": drive, "node": node, "shards": sorted(counts.items())}
                 for (zone, drive, node), counts in sorted(drives.items())

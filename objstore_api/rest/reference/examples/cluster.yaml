@@ -39,6 +39,16 @@ responses:
   Segment: {state: stored, needed: 6}
   Shard: {role: data, drive: 4, node: node-1, zone: rack-1, state: ok}
   UnreadAmount: {from_days: 30, to_days: 90}
+  ObjectShards: {spare_disks: 3, yearly_loss: 1.0e-11}
+  Durability:
+    yearly_loss: 8.0e-8
+    causes: {disks: 1.0e-10, sectors: 1.0e-9, first_copies: 7.7e-8, database: 1.6e-9}
+    yearly_downtime_s: 72
+    availability: 0.9999977
+    for_durability: [{change: Repair twice as fast, yearly_loss: 4.0e-8}]
+    for_availability: [{change: Halve the outages of hosts, yearly_downtime_s: 35}]
+    store: {drives: 12, disks: 12, hosts: 3}
+    assumptions: {failure_percent: 2}
   WhatIf: {without_drives: [4], tolerance: &reduced {drives: 2, nodes: 0, zones: 0}, levels: [{<<: *reduced, degraded: true}]}
   get_cluster_status:
     cluster: 019ca8bb-71c0-7d52-9a3e-5b1f0c6e24d8

@@ -1,0 +1,1 @@
+"""The yearly probability of losing data, and the expected downtime."""
