@@ -46,6 +46,7 @@ nav:
   - Comparison: comparison.md
   - Set up:
       - sizing.md
+      - durability.md
       - idle.md
       - how-to/small-host.md
       - apply.md
@@ -91,6 +92,7 @@ nav:
       - company-logins.md
       - encryption.md
       - object-lock.md
+      - mfa.md
       - access-logs.md
       - Report a vulnerability: repository/SECURITY.md
   - Operate:

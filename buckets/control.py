@@ -20,6 +20,7 @@ from buckets.configuration.acl import Acl
 from buckets.configuration.container import ContainerAcl
 from buckets.configuration.document import Document
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.models import (
     DOCUMENT_KINDS,
@@ -41,13 +42,14 @@ from objstore_core.base.errors import (
     TooManyBuckets,
 )
 from objstore_core.base.names import check_bucket_name, random_hex
+from objstore_core.base.version import ENFORCED_DOCUMENTS
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import DEFAULT_POLICY
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.kms import control as kms
 from objstore_core.tenants import audit, limits
 from objstore_core.tenants.models import Tenant
-from storage_nodes.cluster import default_policy, groups
+from storage_nodes.cluster import default_policy, groups, upgrades
 from storage_nodes.policy import for_drive_count, policy
 
 # In place of a storage policy: the bucket follows the store's default.
@@ -143,6 +145,10 @@ def set_versioning(bucket_id: UUID, status: str, *, actor: str = "") -> None:
                 "cannot be changed.",
                 bucket_name=bucket.name,
             )
+        if status != ENABLED and BucketView.of(bucket).plan.has_mfa_delete:
+            raise InvalidBucketState(
+                "Turn off MFA Delete before suspending versioning.", bucket_name=bucket.name
+            )
         rules = BucketDocument.objects.filter(bucket=bucket, kind="replication")
         if status != ENABLED and rules.exists():
             raise InvalidBucketState(
@@ -227,8 +233,16 @@ def configure(
 
     An imported policy may name principals that do not exist here.
     """
+    if document.KIND in ENFORCED_DOCUMENTS:
+        upgrades.require_on_all_hosts(document.KIND, "does not enforce this setting")
     with locked(bucket_id) as bucket:
         BucketView.of(bucket).configuration.check(document)
+        if isinstance(document, MfaDelete):
+            if bucket.versioning != ENABLED:
+                raise InvalidBucketState("MFA Delete needs versioning. Enable it first.")
+            for segments in _segment_buckets(bucket):
+                BucketView.of(segments).configuration.check(document)
+                set_versioning(segments.id, ENABLED, actor=actor)
         if isinstance(document, BucketPolicy):
             principals.check(bucket_id, document, may_be_unknown=is_imported)
         if isinstance(document, BucketEncryption) and document.key_id is not None:

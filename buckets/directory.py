@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Protocol, cast
+from uuid import UUID
 
 from django.db.models import Exists, OuterRef, QuerySet
 
@@ -41,6 +42,9 @@ class Directory(Protocol):
     def bucket_deleting(self, bucket: Bucket) -> None: ...
 
     def versioning_suspending(self, bucket: Bucket) -> None: ...
+
+    def use_code(self, user_id: UUID, serial: str, code: str) -> int:
+        """Check an MFA code at the directory, so that it works once in all cells."""
 
     def document_changing(self, bucket: Bucket, kind: str) -> None: ...
 

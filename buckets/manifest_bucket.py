@@ -14,9 +14,10 @@ from uuid import UUID
 from buckets.configuration.access import PublicAccessBlock
 from buckets.configuration.bucket import BucketConfiguration
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.mfa_delete import MfaDelete
 
 # A segment container without one of these documents uses that of the manifests' bucket.
-_DEFAULTS = (BucketEncryption.KIND, PublicAccessBlock.KIND)
+_DEFAULTS = (MfaDelete.KIND, BucketEncryption.KIND, PublicAccessBlock.KIND)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -9,6 +9,7 @@ from buckets.configuration.access import BucketPolicy
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.iceberg import IcebergCatalog
 from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.storage_classes import STANDARD
 
@@ -29,6 +30,7 @@ class RequestPlan:
     standard_policy: str | None
     has_lifecycle: bool = True
     is_warehouse: bool = False
+    has_mfa_delete: bool = False
 
     @classmethod
     def of(cls, bucket: BucketView) -> RequestPlan:
@@ -40,7 +42,11 @@ class RequestPlan:
         is_warehouse = IcebergCatalog.KIND in bucket.documents
         return cls(
             is_warehouse=is_warehouse,
-            restricts_root=is_warehouse or bucket.suspended or BucketPolicy.KIND in documents,
+            has_mfa_delete=MfaDelete.KIND in documents,
+            restricts_root=MfaDelete.KIND in documents
+            or is_warehouse
+            or bucket.suspended
+            or BucketPolicy.KIND in documents,
             encrypts_by_default=BucketEncryption.KIND in documents,
             has_lifecycle=LifecycleConfiguration.KIND in documents,
             has_commit_rules=ReplicationConfiguration.KIND in documents

@@ -17,7 +17,8 @@ from buckets.configuration.acl import PRIVATE, Acl
 from buckets.configuration.container import ContainerAcl
 from buckets.configuration.document import Document
 from buckets.configuration.iceberg import IcebergCatalog, refuse_expiry, require_library
-from buckets.configuration.lifecycle import LifecycleConfiguration
+from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
+from buckets.configuration.mfa_delete import MfaDelete, refuse_deleting
 from buckets.configuration.notifications import Notifications
 from buckets.storage_classes import BUILT_IN, Classes, check_transitions
 from objstore_core.base.errors import (
@@ -98,6 +99,10 @@ class BucketConfiguration:
 
     def check(self, document: Document) -> None:
         """Refuse a new document, or an object's ACL, that conflicts with the present ones."""
+        if isinstance(document, MfaDelete):
+            refuse_deleting(self.get(LifecycleConfiguration), self.get(VersionRetention))
+        elif MfaDelete.KIND in self._stored:
+            refuse_deleting(document)
         if isinstance(document, Acl):
             if self.ownership == ENFORCED and document.canned != "bucket-owner-full-control":
                 raise AccessControlListNotSupported(bucket_name=self._bucket)

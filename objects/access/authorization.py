@@ -13,7 +13,7 @@ from time import monotonic
 
 from buckets.configuration.acl import Acl
 from objects.access import grantee_emails
-from objects.access.evaluator import allows_everything, always_allows, evaluate
+from objects.access.evaluator import NEEDS_MFA, allows_everything, always_allows, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest
@@ -236,6 +236,7 @@ def request_for(
         operation,
         parameters,
         who.is_operator,
+        mfa_device=who.mfa_device,
     )
 
 
@@ -278,6 +279,8 @@ def enforce(found: Found, request: AccessRequest) -> None:
     error: StoreError
     if caller is not None and caller.suspended:
         error = AccountProblem()
+    elif decision is NEEDS_MFA:
+        error = AccessDenied(decision.reason)
     elif request.action in _NAMED_IN_REFUSALS:
         error = AccessDenied(f"The caller is not authorized to perform: {request.action}")
     else:

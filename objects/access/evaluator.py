@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from buckets.configuration.access import ENFORCED
 from buckets.configuration.acl import ALL_USERS, AUTHENTICATED_USERS, BUCKET_OWNER, Acl
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.values import BucketView
 from objects.access import tables
 from objects.access.ownership import foreign_owner
@@ -28,7 +29,14 @@ OUT_OF_KEY = Decision(False, "The service account's policy does not allow it.", 
 NOT_DELEGATED = Decision(False, "The user's own policy must allow access to another tenant.")
 OWNER_ONLY = Decision(False, "Only the bucket's tenant can read or change its policy.")
 RESTRICTED = Decision(False, "RestrictPublicBuckets limits a public policy to the bucket's tenant.")
+NEEDS_MFA = Decision(
+    False,
+    "The bucket has MFA Delete, so this needs a code from an authenticator that was set up before"
+    " that was turned on.",
+    "credential",
+)
 
+_MFA_ACTIONS = {"s3:DeleteObjectVersion", "s3:PutBucketVersioning"}
 # A tenant's root keeps these whatever the policy says, so that it can repair a lock-out.
 _POLICY_ACTIONS = {"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"}
 _BUCKET_PERMISSIONS = {
@@ -66,6 +74,8 @@ def evaluate(request: AccessRequest) -> Decision:
     identity = _by_identity(request)
     if bucket is None or identity.is_explicit_deny:
         return identity
+    if bucket.plan.has_mfa_delete and _lacks_mfa(request, bucket):
+        return NEEDS_MFA
     is_member = caller is not None and caller.tenant_id == bucket.tenant_id
     if request.action in _POLICY_ACTIONS and (identity is ROOT or not is_member):
         return identity if is_member else OWNER_ONLY
@@ -114,6 +124,13 @@ def _is_left_to_caller(found: Found) -> bool:
         return False
     is_member = caller.tenant_id.int == bucket.tenant_id.int
     return is_member and (version is None or not version.extra.get("owner_id"))
+
+
+def _lacks_mfa(request: AccessRequest, bucket: BucketView) -> bool:
+    setting, device = bucket.configuration.get(MfaDelete), request.mfa_device
+    if setting is None or request.is_preliminary or request.action not in _MFA_ACTIONS:
+        return False
+    return device is None or device > setting.last_device
 
 
 def _is_operators_setting(request: AccessRequest) -> bool:

@@ -46,6 +46,7 @@ class AccessRequest:
     is_creating: bool = False
     # The request has not been parsed yet, so that the keys of its operation are not known.
     is_preliminary: bool = False
+    mfa_device: int | None = None
 
     @property
     def resource(self) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from asyncio import Future
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -30,6 +31,9 @@ class Requester:
     bucket: BucketView | None = None
     # The id of the only tenant, or the only bucket, that the request may reach.
     confined_to: UUID | None = None
+    # The device whose code the request has, and the check of that (`objects.access.mfa`).
+    mfa_device: int | None = None
+    mfa_check: Future[int] | None = None
 
 
 def system() -> Requester:

@@ -13,7 +13,8 @@ _MAX_FIELD_LENGTH = 4096
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 # Whoever reads the log must not be able to repeat a presigned request, or learn an SSE-C key.
 _SECRET_NAME = re.compile(
-    r"signature|security-token|customer-key|temp_url_sig|ldappassword|webidentity", re.IGNORECASE
+    r"signature|amz-mfa|security-token|customer-key|temp_url_sig|ldappassword|webidentity",
+    re.IGNORECASE,
 )
 _SAFE = "!#$%&()*+,/:;<=>?@^`{|}"
 

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Literal
 
-from django.db.models import QuerySet
+from django.db.models import Max, QuerySet
 
 from buckets import control, directory
 from buckets.configuration.access import BucketPolicy, OwnershipControls, PublicAccessBlock
@@ -20,19 +21,22 @@ from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.iceberg import IcebergCatalog
 from buckets.configuration.intelligent_tiering import ArchiveRules
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.tags import BucketTags
 from buckets.configuration.website import Website
 from buckets.models import ENABLED, Bucket
 from buckets.values import BucketEntry, BucketView
-from objects.access import authorization
+from objects.access import authorization, mfa
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
+from objects.access.screening import is_member
 from objects.access.usable_buckets import is_usable
 from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition as Precondition
 from objects.engine.bucket_changes import actor_of, change
+from objects.metadata.found import Found
 from objects.store import Store
 from objstore_core.base import namespace
 from objstore_core.base.config import config
@@ -43,6 +47,7 @@ from objstore_core.base.errors import (
     InvalidLocationConstraint,
 )
 from objstore_core.base.names import check_bucket_name
+from objstore_core.tenants.models import SecondFactor
 from objstore_core.tenants.policy import purposes
 from objstore_core.tenants.principal import Caller
 
@@ -227,13 +232,19 @@ async def set_versioning(
     precondition: Precondition | None = None,
     *,
     limits: VersionRetention | Literal["unchanged"] | None = "unchanged",
+    mfa_delete: bool | None = None,
 ) -> BucketView:
     """Enable or suspend versioning. With `limits`, a bucket that never had it can stay so."""
+    await mfa.verify(store, who)
     found = await authorization.authorize(store, who, "PutBucketVersioning", name)
 
     def apply(bucket: BucketView) -> None:
+        if mfa_delete is False:
+            _switch_mfa_delete(who, found, bucket, enabled=False)
         if limits == "unchanged" or status == ENABLED or bucket.versioning:
             control.set_versioning(bucket.id, status, actor=actor_of(found))
+        if mfa_delete:
+            _switch_mfa_delete(who, found, bucket, enabled=True)
         if isinstance(limits, str) or limits == bucket.configuration.get(VersionRetention):
             return
         parameters = Parameters(changes_version_limits=True)
@@ -243,6 +254,16 @@ async def set_versioning(
         else:
             bucket_changes.configure(found, limits)
 
+    return await change(store, found, apply, precondition)
+
+
+async def set_mfa_delete(
+    store: Store, who: Requester, name: str, enabled: bool, precondition: Precondition | None = None
+) -> BucketView:
+    """It needs the root user and a code, either way."""
+    await mfa.verify(store, who)
+    found = await authorization.authorize(store, who, "PutBucketVersioning", name)
+    apply = partial(_switch_mfa_delete, who, found, enabled=enabled)
     return await change(store, found, apply, precondition)
 
 
@@ -292,6 +313,20 @@ async def set_storage(
         control.set_durability(bucket.id, storage_policy=wanted, ack=ack, actor=actor_of(found))
 
     return await change(store, found, apply, precondition)
+
+
+def _switch_mfa_delete(who: Requester, found: Found, bucket: BucketView, *, enabled: bool) -> None:
+    if enabled == bucket.plan.has_mfa_delete and not (enabled and who.mfa_device):
+        return
+    if not (who.mfa_device and is_member(found) and found.caller and found.caller.is_root):
+        raise AccessDenied("Only the root user can change MFA Delete, and needs an MFA code.")
+    if enabled:
+        newest = SecondFactor.objects.aggregate(id=Max("id", default=0))["id"]
+        bucket_changes.configure(found, MfaDelete(max(newest, who.mfa_device)))
+    elif MfaDelete.KIND in bucket.documents:
+        bucket_changes.unconfigure(found, MfaDelete)
+    else:
+        raise InvalidBucketState("A segment container follows the MFA Delete of its bucket.")
 
 
 def _list_usable(

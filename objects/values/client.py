@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Protocol
 
+MFA_HEADER = "x-amz-mfa"
+
 
 class Client(Protocol):
     """An HTTP request, with lower-case header names. None means that a fact is not known."""

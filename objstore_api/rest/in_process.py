@@ -30,6 +30,7 @@ INHERITED = (
     "HTTP_HOST",
     "HTTP_REFERER",
     "HTTP_USER_AGENT",
+    "HTTP_X_AMZ_MFA",
     TLS_VERSION,
 )
 

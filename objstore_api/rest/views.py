@@ -25,7 +25,7 @@ from objects import blocking
 from objects.access.requester import Requester
 from objects.services import admission
 from objects.store import Store
-from objects.values.client import ClientInfo
+from objects.values.client import MFA_HEADER, ClientInfo
 from objstore_api.rest import problems
 from objstore_api.rest.access_log import LoggedRequest, Outcome
 from objstore_api.rest.authentication import BearerAuthentication, ConsoleAuthentication
@@ -209,7 +209,8 @@ class DataView(ApiView):
     def client(self, headers: Mapping[str, str] | None = None) -> ClientInfo:
         """The request's connection. `headers` adds those that the view wants parsed."""
         sent = self.request.headers
-        common = {name: sent[name] for name in ("host", "referer", "user-agent") if name in sent}
+        names = ("host", "referer", "user-agent", MFA_HEADER)
+        common = {name: sent[name] for name in names if name in sent}
         return ClientInfo(
             peer=self.context.source_address,
             secure=self.request.is_secure(),

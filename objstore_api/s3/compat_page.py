@@ -117,8 +117,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's
   default.
 - [Access logs](access-logs.md) can go to another tenant's bucket, and ignore `TargetGrants`.
-- Configurations read back as they were written, except that versioning always shows `MfaDelete`
-  as disabled, and a notification's filter has its prefix first and no empty rule. A logging status
+- Configurations read back as they were written, except that versioning always shows `MfaDelete`,
+  and a notification's filter has its prefix first and no empty rule. A logging status
   that was written without a key format has none, while Ceph shows `SimplePrefix`.
 - PutBucketRequestPayment accepts only `BucketOwner`.
 - GetObjectAttributes shows a composite checksum without its number of parts, as S3 does. Ceph

@@ -4,5 +4,7 @@ VERSION = "0.4.0"
 
 ACCESS_LEVELS = "access_levels"
 GROUP_RESERVATIONS = "group_reservations"
+# Kinds of bucket document that an earlier release would silently ignore.
+ENFORCED_DOCUMENTS = ("audit", "iceberg", "mfa_delete")
 # What every host must support before it is switched on. Nodes report this for their hosts.
-FEATURES = (ACCESS_LEVELS, GROUP_RESERVATIONS)
+FEATURES = (ACCESS_LEVELS, GROUP_RESERVATIONS, *ENFORCED_DOCUMENTS)

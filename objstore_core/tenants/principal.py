@@ -12,9 +12,10 @@ import hmac
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
+from objstore_core.base import clock
 from objstore_core.base.errors import InvalidToken
 from objstore_core.tenants.policy.statements import EVERYONE, Policy
 from objstore_core.tenants.policy.tags import tag_keys
@@ -22,6 +23,8 @@ from objstore_core.tenants.policy.tags import tag_keys
 RESERVED_PREFIXES = ("console:", "role:", "session:", "system:", "token:", "user:")
 # See `objstore_core.tenants.table_credentials`.
 TABLE_CREDENTIAL = "session:table:"
+# The claim of a session that began with an MFA code: when that was, in Unix time.
+MFA_TIME = "objstore:multifactorauthtime"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -183,6 +186,27 @@ class Caller:
         return self.session is not None and self.session.name is not None
 
 
+class _Age(Sequence[str]):
+    """The seconds since a time, as the only value of a condition key of a cached caller."""
+
+    def __init__(self, since: str) -> None:
+        self._since = int(since)
+
+    def __len__(self) -> int:
+        return 1
+
+    def __getitem__(self, index: Any) -> Any:
+        return (str(max(0, int(clock.timestamp()) - self._since)),)[index]
+
+
+def mfa_keys(claims: Mapping[str, Sequence[str]]) -> dict[str, Sequence[str]]:
+    """The condition keys that follow from `MFA_TIME`, if that is among the claims."""
+    if MFA_TIME not in claims:
+        return {}
+    age = _Age(claims[MFA_TIME][0])
+    return {"aws:multifactorauthpresent": ("true",), "aws:multifactorauthage": age}
+
+
 def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequence[str]]:
     """The condition keys that depend on the caller alone."""
     kind, user_id, session = "User", str(caller.user_id), caller.session
@@ -202,7 +226,7 @@ def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequen
     }
     if session is not None:
         keys |= session.claims
-        keys["aws:multifactorauthpresent"] = ("false",)
+        keys |= {"aws:multifactorauthpresent": ("false",), **mfa_keys(session.claims)}
         keys["aws:tokenissuetime"] = (session.issued_at.isoformat(),)
     return keys
 

@@ -98,6 +98,13 @@ def verify(request: HttpRequest | None, login: Any, code: str) -> bool:
     return False
 
 
+def use_app_code(device: SecondFactor, code: str) -> bool:
+    """Whether it is a current, unused code of the app. The caller has locked the device's row."""
+    if is_right := _accept_totp(device, code):
+        device.save()
+    return is_right
+
+
 def audit_login(actor: str, action: str, login: User) -> None:
     """Record a change to a log-in, for its tenant if it has one."""
     tenants = ConsoleAccount.objects.filter(login=login).values_list("user__tenant", flat=True)

@@ -69,7 +69,8 @@ class ImportedCopy:
         assert version is not None
         if ours != (self._known or attributes(ours["tags"], Lock())):
             raise Refused("The source has deleted the version, but it was changed here and kept.")
-        action = "s3:DeleteObject" if version.is_null else "s3:DeleteObjectVersion"
+        is_plain = version.is_null and not (found.bucket and found.bucket.plan.has_mfa_delete)
+        action = "s3:DeleteObject" if is_plain else "s3:DeleteObjectVersion"
         wanted = [Permission(action), *unless_denied("s3:ReplicateDelete")]
         if ours["retention"]:
             wanted.append(Permission("s3:BypassGovernanceRetention"))

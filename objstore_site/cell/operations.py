@@ -39,6 +39,7 @@ THREADS = 8
 _MODULES = (
     "objstore_features.namespace.commands",
     "objstore_features.namespace.directory.cells",
+    "objstore_features.namespace.directory.codes",
     "objstore_features.namespace.directory.promotion",
     "objstore_features.namespace.failover.service",
     "objstore_features.namespace.locating",

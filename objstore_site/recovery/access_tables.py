@@ -27,7 +27,7 @@ IDENTITIES = (
     "account_metadata",
 )
 # The kinds of bucket document that grant or deny access, as an SQL list.
-DOCUMENTS = "('acl', 'container_acl', 'ownership', 'policy', 'public_access')"
+DOCUMENTS = "('acl', 'container_acl', 'mfa_delete', 'ownership', 'policy', 'public_access')"
 # Table, column, and the value of that column which refuses access.
 SWITCHES = (
     ("access_key", "enabled", False),

@@ -9,7 +9,7 @@ from uuid import UUID
 from buckets.configuration.acl import Acl
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
-from objects.access import authorization, copies, grantee_emails
+from objects.access import authorization, copies, grantee_emails, mfa
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -212,6 +212,7 @@ async def _plan_delete(store: Store, who: Requester, item: Item) -> Plan:
     if item.version_id is None:
         kind, body = "delete", {"id": new_id()}
     else:
+        await mfa.verify(store, who)
         kind = "delete_version"
         version = wire.version_id(item.version_id)
         body = {"version_id": None if version == wire.NULL_ID else version}

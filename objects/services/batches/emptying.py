@@ -97,6 +97,8 @@ async def check(store: Store, who: Requester, name: str) -> BucketView:
     _, bucket = await authorize_listing(store, who, operation, name, "")
     if bucket.plan.is_warehouse:
         raise InvalidRequest("Turn off the bucket's Iceberg catalog before you empty it.")
+    if bucket.plan.has_mfa_delete:
+        raise InvalidRequest("Turn off the bucket's MFA Delete before you empty it.")
     return bucket
 
 

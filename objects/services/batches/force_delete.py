@@ -47,6 +47,8 @@ async def _authorize(store: Store, who: Requester, name: str) -> BucketView:
     assert bucket is not None
     if bucket.plan.is_warehouse:
         raise InvalidBucketState("Turn off the bucket's Iceberg catalog first.", bucket_name=name)
+    if bucket.plan.has_mfa_delete:
+        raise InvalidBucketState("Turn off the bucket's MFA Delete first.", bucket_name=name)
     if bucket.object_lock or ReplicationConfiguration.KIND in bucket.documents:
         raise InvalidBucketState(
             "A bucket with object lock or replication rules cannot be deleted by force.",

@@ -37,9 +37,7 @@ _STATES = {
     "transition_noncurrent": "n",
 }
 _SAME_KEY = "FROM version o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
-_IS_WAREHOUSE = (
-    "EXISTS (SELECT FROM bucket_document WHERE (bucket_id, kind) = (%(bucket)s, 'iceberg'))"
-)
+_HAS = "EXISTS (SELECT FROM bucket_document WHERE (bucket_id, kind) = (%(bucket)s, '{}'))"
 _IS_DUE = f"""(
     {STATE} = %(state)s AND {SINCE} < %(cutoff)s AND starts_with(key, %(prefix)s)
     AND tags @> %(tags)s::jsonb AND size > %(above)s AND size < %(below)s
@@ -49,8 +47,9 @@ _IS_DUE = f"""(
     ELSE coalesce(replication, '') NOT IN ('PENDING', 'FAILED')
         AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
     END
-    -- A warehouse refuses expiry rules, but a merge of two histories can give it one.
-    AND (NOT {_IS_WAREHOUSE} OR CASE WHEN %(state)s = 'c'
+    -- These two settings refuse such rules, but a merge of two histories can combine them.
+    AND (%(moves)s OR %(state)s <> 'n' OR NOT {_HAS.format("mfa_delete")})
+    AND (NOT {_HAS.format("iceberg")} OR CASE WHEN %(state)s = 'c'
         THEN %(moves)s AND NOT starts_with(key, '{CATALOG_PREFIX}')
             AND strpos(key, '/metadata/') = 0
         -- A standby must get the catalog's next version before it loses this one.

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from objects.access import authorization
+from objects.access import authorization, mfa
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.commits import Row
@@ -15,6 +15,7 @@ from objects.metadata.outcomes import refusal
 from objects.services.access_logs import recording
 from objects.store import Store
 from objects.values import wire
+from objects.values.client import MFA_HEADER
 from objects.values.draft import UNCONDITIONAL, Conditions
 from objstore_core.base import failpoints
 from objstore_core.base.errors import InternalError, NoSuchBucket, StoreError
@@ -56,6 +57,8 @@ async def delete(
     bypass_governance: bool = False,
 ) -> Deleted:
     """Delete; what is not there is deleted as well."""
+    if MFA_HEADER in who.client.headers:
+        await mfa.verify(store, who)
     parameters = _parameters(version_id, conditions, bypass_governance)
     found = await authorization.authorize(store, who, "DeleteObject", bucket, key, parameters)
     return await _commit(store, found, key, parameters)
@@ -68,6 +71,7 @@ async def delete_many(
     found = await authorization.find(store, who, bucket)
     if found.bucket is None:
         raise NoSuchBucket(bucket_name=bucket)
+    await mfa.verify(store, who)
     checked = [_authorized(found, who, entry) for entry in entries]
     if any(isinstance(one, Parameters) for one in checked):
         await authorization.count_against_bucket(store, who, found)

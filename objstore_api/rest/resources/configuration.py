@@ -38,6 +38,10 @@ class VersioningSerializer(RetentionSerializer):
     status = serializers.ChoiceField([ENABLED, SUSPENDED], read_only=True, allow_null=True)
 
 
+class MfaDeleteSerializer(Shape):
+    enabled = serializers.BooleanField(help_text="A change needs the header `x-amz-mfa`.")
+
+
 class PolicySerializer(Shape):
     Version = serializers.ChoiceField(VERSIONS, required=False)
     Id = Text(required=False, allow_blank=True)
@@ -129,6 +133,18 @@ part(
     Storage(_read_versioning, _write_versioning),
     "GetBucketVersioning",
     title="versioning settings",
+)
+part(
+    "mfa-delete",
+    MfaDeleteSerializer,
+    Storage(
+        lambda bucket: {"enabled": bucket.plan.has_mfa_delete},
+        lambda change, given: call(
+            buckets.set_mfa_delete, change.who, change.bucket, given["enabled"], change.precondition
+        ),
+    ),
+    "GetBucketVersioning",
+    title="MFA Delete setting",
 )
 part(
     "acl",

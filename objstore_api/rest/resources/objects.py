@@ -16,6 +16,7 @@ from objects.services.listings import history
 from objects.services.versions import acls, delete, read, tagging, write
 from objects.store import Store
 from objects.values import encryption_headers as sse
+from objects.values.client import MFA_HEADER
 from objects.values.conditions import READ_HEADERS, judge_read, still_applies
 from objects.values.draft import Conditions
 from objects.values.lock_state import BYPASS
@@ -143,7 +144,7 @@ class ObjectView(VersionedView):
     def delete(self, request: Request, bucket: str, key: str) -> Response:
         """Delete an object, or one of its versions for good."""
         named = (bucket, key, self.version_id)
-        options = options_of(transfers.headers_of(request), ["if-match", BYPASS])
+        options = options_of(transfers.headers_of(request), ["if-match", BYPASS, MFA_HEADER])
         conditions = Conditions(if_match=options.get("if-match"))
         bypass = bypasses_governance(options)
         deleted = call(delete.delete, self.requester, *named, conditions, bypass_governance=bypass)

@@ -70,13 +70,15 @@ async def get_bucket_location(call: Call, store: Store) -> Reply:
 
 async def get_bucket_versioning(call: Call, store: Store) -> Reply:
     """GET ?versioning."""
-    return xml_reply(shapes.versioning_result((await shown_bucket(call, store)).versioning))
+    bucket = await shown_bucket(call, store)
+    return xml_reply(shapes.versioning_result(bucket.versioning, bucket.plan.has_mfa_delete))
 
 
 async def put_bucket_versioning(call: Call, store: Store) -> Reply:
     """PUT ?versioning: enable or suspend; there is no way back to neither."""
-    status = shapes.parse_versioning(await read_document(call))
-    await bucket_service.set_versioning(store, call.who, bucket_name(call), status)
+    body = await read_document(call)
+    status, mfa = shapes.parse_versioning(body), shapes.parse_mfa_delete(body)
+    await bucket_service.set_versioning(store, call.who, bucket_name(call), status, mfa_delete=mfa)
     return Reply(200)
 
 

@@ -10,12 +10,13 @@ from typing import Any
 
 from django.db import transaction
 
+from objects.access import mfa
 from objects.store import Store
 from objstore_api.s3.query import iam, iam_absent, iam_policies, sts, wire
 from objstore_api.s3.query.authentication import authenticate, usable
 from objstore_api.s3.query.wire import Parameters, Result
 from objstore_api.s3.wire import Call, Operation, Reply
-from objstore_core.base import request_context
+from objstore_core.base import clock, request_context
 from objstore_core.base.errors import (
     IDPCommunicationError,
     InvalidAction,
@@ -28,7 +29,7 @@ from objstore_core.base.observability import metrics
 from objstore_core.tenants.callers import load_caller
 from objstore_core.tenants.iam.actors import Actor, connection_keys, lock_tenant
 from objstore_core.tenants.iam.operations import Keys
-from objstore_core.tenants.principal import Caller
+from objstore_core.tenants.principal import MFA_TIME, Caller
 
 MAX_BODY_BYTES = 128 << 10
 ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS | iam_absent.ACTIONS, "sts": sts.ACTIONS}
@@ -37,7 +38,8 @@ _WEB_IDENTITY = "AssumeRoleWithWebIdentity"
 _SERVICES = {name: service for service in ACTIONS for name in ACTIONS[service]}
 _SERVICES[_WEB_IDENTITY] = _SERVICES[sts.LDAP_IDENTITY] = "sts"
 # Ignoring one of these would grant more than the client asked for.
-_UNSUPPORTED = ("PermissionsBoundary", "SerialNumber", "TokenCode", "ProviderId")
+_MFA = ("SerialNumber", "TokenCode")
+_UNSUPPORTED = ("PermissionsBoundary", "ProviderId")
 # Importing the JWT library and parsing a token must not hold up the event loop.
 _parsers = ThreadPoolExecutor(1, "oidc")
 # Longer than fetching an issuer's metadata and keys may take.
@@ -71,7 +73,8 @@ async def serve(call: Call, store: Store) -> Reply:
     call.operation = replace(OPERATION, name=action)
     if context := request_context.current.get():
         context.operation = action
-    for name in parameters.keys() & _UNSUPPORTED:
+    takes_mfa = action in ("AssumeRole", "GetSessionToken")
+    for name in parameters.keys() & (_UNSUPPORTED if takes_mfa else _UNSUPPORTED + _MFA):
         raise OperationNotImplemented(f"{name} is not supported.")
     keys = connection_keys(call.peer, call.secure, call.headers)
     if action == sts.LDAP_IDENTITY or (action == _WEB_IDENTITY and not sts.names_role(parameters)):
@@ -82,6 +85,9 @@ async def serve(call: Call, store: Store) -> Reply:
         result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
     else:
         caller = await authenticated(call, store, service, body)
+        if parameters.keys() & _MFA:
+            await mfa.use_code(store, caller, *(parameters[name] for name in _MFA))
+            keys = {**keys, MFA_TIME: [str(int(clock.timestamp()))]}
         if not is_change(action):
             result = await store.ask(_run, caller, keys, action, parameters)
         else:

@@ -23,7 +23,6 @@ UNSUPPORTED_HEADERS = (
     UnsupportedHeader("x-amz-bucket-namespace", ("CreateBucket",), "global"),
     UnsupportedHeader("x-amz-confirm-remove-self-bucket-access", ("PutBucketPolicy",), "false"),
     UnsupportedHeader("x-amz-if-match-initiated-time", ("AbortMultipartUpload",)),
-    UnsupportedHeader("x-amz-mfa", ("DeleteObject", "DeleteObjects", "PutBucketVersioning")),
 )
 
 

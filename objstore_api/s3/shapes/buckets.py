@@ -88,18 +88,26 @@ def location_result(region: str) -> bytes:
     return xml.document("LocationConstraint", shown)
 
 
-def versioning_result(status: str) -> bytes:
+def versioning_result(status: str, mfa_delete: bool = False) -> bytes:
     """Print VersioningConfiguration; a bucket that never had versioning shows no status."""
-    inside = element("Status", status) + element("MfaDelete", "Disabled") if status else ""
+    mfa = element("MfaDelete", "Enabled" if mfa_delete else "Disabled")
+    inside = element("Status", status) + mfa if status else ""
     return xml.document("VersioningConfiguration", inside)
+
+
+def parse_mfa_delete(body: bytes) -> bool | None:
+    """None if a VersioningConfiguration leaves it as it is."""
+    node = xml.parse(body, "VersioningConfiguration")
+    value = node.value("MfaDelete") or node.value("MFADelete")
+    if value and value not in ("Enabled", "Disabled"):
+        raise MalformedXML("<MfaDelete> must be Enabled or Disabled.")
+    return value == "Enabled" if value else None
 
 
 def parse_versioning(body: bytes) -> str:
     """Read the asked status: Enabled or Suspended."""
     node = xml.parse(body, "VersioningConfiguration")
     node.only("Status", "MfaDelete", "MFADelete")
-    if (node.value("MfaDelete") or node.value("MFADelete") or "Disabled") != "Disabled":
-        raise MalformedXML("MFA delete is not offered.")
     status = node.value("Status")
     if status is None:
         raise IllegalVersioningConfigurationException()

@@ -19,7 +19,7 @@ from objstore_core.tenants.iam.operations import OPERATIONS, Facts, Keys
 from objstore_core.tenants.models import AccountUser, Tenant
 from objstore_core.tenants.policy.patterns import Context
 from objstore_core.tenants.policy.statements import Decision
-from objstore_core.tenants.principal import Caller
+from objstore_core.tenants.principal import MFA_TIME, Caller, mfa_keys
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -60,7 +60,9 @@ class Actor:
 
     def context(self, keys: Keys | None = None) -> Context:
         own = self._principal.condition_keys if self._principal else {}
-        return context_of({**self.request_keys, **own, **(keys or {})})
+        return context_of(
+            {**self.request_keys, **own, **mfa_keys(self.request_keys), **(keys or {})}
+        )
 
     def decide(self, action: str, resource: str, keys: Keys | None = None) -> Decision:
         """What the caller's own policies say."""
@@ -78,8 +80,10 @@ class Actor:
         caller = self._principal
         if caller is None:
             return
-        if caller.session is not None and not caller.is_role and not self.is_administrator:
-            raise AccessDenied("Credentials from GetSessionToken cannot call IAM.")
+        session = caller.session
+        has_mfa = session is not None and MFA_TIME in session.claims and session.policy is None
+        if session is not None and not (caller.is_role or has_mfa or self.is_administrator):
+            raise AccessDenied("Credentials from GetSessionToken cannot call IAM without MFA.")
         if caller.key_policy is not None and not self.is_administrator:
             raise AccessDenied("The service account's policy does not allow this call.")
         needs_allow = not (self.restricted or self.is_administrator)

@@ -35,7 +35,7 @@ from objstore_core.tenants.models import Tenant
 from objstore_core.tenants.policy.parser import parse_identity_policy, parse_trust_policy
 from objstore_core.tenants.policy.statements import EVERYONE
 from objstore_core.tenants.policy.vocabulary import CLAIMS
-from objstore_core.tenants.principal import Caller, digest_of_token
+from objstore_core.tenants.principal import MFA_TIME, Caller, digest_of_token
 
 USER_SESSION_DEFAULT_S, USER_SESSION_MAX_S = 43_200, 129_600
 # As at MinIO.
@@ -76,6 +76,7 @@ def get_session_token(actor: Actor, duration_s: int | None) -> Credentials:
     duration_s = USER_SESSION_DEFAULT_S if duration_s is None else duration_s
     limits.check_range("duration", duration_s, limits.SESSION_MIN_S, USER_SESSION_MAX_S)
     session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
+    session.claims = _mfa_claims(actor)
     return _issue(actor.name, session, duration_s, caller.expires_at)
 
 
@@ -92,6 +93,7 @@ def assume_without_role(actor: Actor, duration_s: int | None, policy: str | None
     if replace(actor, is_administrator=True).decide("sts:AssumeRole", "*").is_explicit_deny:
         raise AccessDenied(f"{caller.arn} is not authorized to perform sts:AssumeRole.")
     session = IamSession(user_id=caller.user_id, source_key_id=caller.key_id, issued_to=caller.arn)
+    session.claims = _mfa_claims(actor)
     return _issue_without_role(actor.name, session, duration_s, policy, caller.expires_at)
 
 
@@ -141,6 +143,7 @@ def assume_role(
             error.denial = _explicit_denial(actor, caller, action, role, keys)
             raise error
     session = _role_session(role, request, issued_to=caller.arn)
+    session.claims = _mfa_claims(actor)
     if parent is None:
         session.source_key_id = caller.key_id
     else:
@@ -206,6 +209,12 @@ def revoke_of_role(actor: Actor, role_name: str) -> None:
     """End all present sessions of a role. It can be assumed again."""
     role = entities.find(actor, IamRole, role_name, "PutRolePolicy")
     actor.record("revoke_sessions", role, sessions=role.sessions.all().delete()[0])
+
+
+def _mfa_claims(actor: Actor) -> dict[str, list[str]]:
+    """From this request's code, or else from the session that asks."""
+    time = actor.request_keys.get(MFA_TIME) or actor.context()(MFA_TIME)
+    return {MFA_TIME: list(time)} if time else {}
 
 
 def _locked_role(request: RoleRequest) -> IamRole | None:

@@ -17,7 +17,7 @@ from buckets.models import ENABLED, Bucket, BucketDocument
 from objstore_core.base.errors import InvalidBucketState, StoreError
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import locks, membership
-from objstore_features.namespace.directory import feed, names, placement
+from objstore_features.namespace.directory import codes, feed, names, placement
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import mirrors
 from objstore_features.namespace.models import Holding, Mirror, Tombstone
@@ -127,3 +127,8 @@ def _settle_after_commit(name: str, bucket_id: UUID) -> None:
             log.warning("Bucket name is not settled yet", extra={"bucket": name, "why": str(error)})
 
     transaction.on_commit(run)
+
+
+def use_code(user_id: UUID, serial: str, code: str) -> int:
+    given: dict[str, Any] = {"user_id": user_id, "serial": serial, "code": code}
+    return int(calls.call_directory(membership.require(), codes.use_mfa_code, **given))

@@ -10,6 +10,7 @@ from django.db import transaction
 
 from buckets import control, directory
 from buckets.configuration.iceberg import IcebergCatalog
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.management import protection
 from buckets.models import FAST, STRICT, Bucket, NamespaceEntry
 from objstore_core.base.config import config
@@ -62,6 +63,12 @@ class Command(NounCommand):
         )
         protection.add_options(setting)
         limit_options.add_options(setting)
+        setting.add_argument(
+            "--mfa-delete",
+            choices=("off",),
+            type=str.lower,
+            help="Turn off MFA Delete without a code, as after the loss of an authenticator.",
+        )
         for parser in (create, setting):
             parser.add_argument(
                 "--iceberg",
@@ -167,11 +174,13 @@ class Command(NounCommand):
             control.set_durability(bucket.id, **given, actor=ACTOR)
         protection.apply(bucket.name, options)
         _set_iceberg(bucket.id, options)
+        if options.get("mfa_delete"):
+            control.delete_document(bucket.id, MfaDelete.KIND, actor=ACTOR)
         control.set_limits(bucket.id, new_limits, actor=ACTOR)
         return _details(bucket.name)
 
     def has_settings(self, options: Options) -> bool:
-        names = ("storage_policy", "ack", "iceberg", *protection.OPTIONS)
+        names = ("storage_policy", "ack", "iceberg", "mfa_delete", *protection.OPTIONS)
         return any(options.get(name) for name in names) or bool(limit_options.changes(options))
 
 
@@ -185,8 +194,9 @@ def _set_iceberg(bucket_id: UUID, options: Options) -> None:
 def _details(name: str) -> dict[str, Any]:
     bucket = _find(name)
     follows = {"follows_default": bool(bucket.follows_default)}
-    iceberg = {"iceberg": bucket.documents.filter(kind=IcebergCatalog.KIND).exists()}
-    return _line(bucket) | follows | protection.describe(name) | iceberg | limits.describe(bucket)
+    plan = control.get(name).plan
+    modes = {"iceberg": plan.is_warehouse, "mfa_delete": plan.has_mfa_delete}
+    return _line(bucket) | follows | protection.describe(name) | modes | limits.describe(bucket)
 
 
 def _find(name: str) -> Bucket:

@@ -8,7 +8,6 @@ from objstore_core.base.names import random_hex
 from tests.support.in_process.boto import read, refused, upload_parts
 from tests.support.raw_asgi import in_header, plain
 
-MFA = {"MFA": "arn:aws:iam::123456789012:mfa/app 123456"}
 EVERYONE = "http://acs.amazonaws.com/groups/global/AllUsers"
 
 
@@ -29,9 +28,6 @@ def test_only_the_global_namespace_exists(s3):
 @pytest.mark.parametrize(
     ("call", "arguments"),
     [
-        ("delete_object", {"Key": "a", **MFA}),
-        ("delete_objects", {"Delete": {"Objects": [{"Key": "a"}]}, **MFA}),
-        ("put_bucket_versioning", {"VersioningConfiguration": {"Status": "Enabled"}, **MFA}),
         ("put_bucket_policy", {"Policy": "{}", "ConfirmRemoveSelfBucketAccess": True}),
         ("put_object", {"Key": "a", "WriteOffsetBytes": 1}),
         ("put_object", {"Key": "a", "ObjectLockEventHold": "ON"}),

@@ -11,6 +11,7 @@ from django.urls import reverse
 from django.utils.http import urlencode
 
 from buckets.models import Bucket
+from objects.values.client import MFA_HEADER
 from objstore_api.dashboard.tabs import Tab, tab_rows
 from objstore_api.dashboard.views import PageView
 from objstore_api.rest.configuration import Json
@@ -122,6 +123,12 @@ class BucketPage(PageView):
     def is_warehouse(self) -> bool:
         bucket = self.capabilities.found.bucket
         return bucket is not None and bucket.plan.is_warehouse
+
+    @property
+    def mfa_headers(self) -> dict[str, str]:
+        """For a REST call, if the posted form has a code of the user's authenticator."""
+        code = self.request.POST.get("mfa_code", "").strip()
+        return {MFA_HEADER: f"{self.request.user.get_username()} {code}"} if code else {}
 
     def _tabs(self) -> dict[str, list[Tab]]:
         def is_offered(name: str, actions: str) -> bool:

@@ -34,6 +34,7 @@ _ACTIONS = {
     "inventory": "PutInventoryConfiguration",
     "lifecycle": "PutLifecycleConfiguration",
     "logging": "PutBucketLogging",
+    "mfa-delete": "PutBucketVersioning",
     "notifications": "PutBucketNotification",
     "object-lock": "PutBucketObjectLockConfiguration",
     "ownership": "PutBucketOwnershipControls",
@@ -157,7 +158,7 @@ class SettingsPage(BucketPage):
                 "PUT" if document else "DELETE",
                 f"{self.resource}/{part}",
                 document,
-                headers=condition,
+                headers={**condition, **self.mfa_headers},
             )
         except PreconditionFailed:
             raise PreconditionFailed(CONFLICT) from None

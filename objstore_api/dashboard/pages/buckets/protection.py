@@ -60,6 +60,21 @@ class EncryptionForm(SettingsForm):
         return given and given | {"bucket_key": self.initial.get("bucket_key")}
 
 
+class MfaDeleteForm(SettingsForm):
+    part, title = "mfa-delete", "MFA Delete"
+
+    enabled = flag("Ask for a code before a version is deleted")
+    mfa_code = forms.CharField(
+        label="Authenticator code",
+        max_length=7,
+        help_text="Only authenticators that are set up when you save this will count.",
+        widget=forms.TextInput({"inputmode": "numeric", "autocomplete": "one-time-code"}),
+    )
+
+    def document(self) -> Json:
+        return {"enabled": self.cleaned_data["enabled"]}
+
+
 class ObjectLockForm(SettingsForm):
     part, title = "object-lock", "Object lock"
 
@@ -112,4 +127,4 @@ class ObjectLockForm(SettingsForm):
 @page("buckets/<str:bucket>/protection/", "bucket_protection")
 class ProtectionView(SettingsPage):
     tab, template = "protection", "forms"
-    cards = (EncryptionForm, ObjectLockForm)
+    cards = (EncryptionForm, ObjectLockForm, MfaDeleteForm)

@@ -65,9 +65,8 @@ class SelectionPage(BucketPage):
         if not items:
             return []
         operations = [{"bucket": self.bucket, **item} for item in items]
-        results = self.api.post("batch", {"operation": operation, "operations": operations})[
-            "results"
-        ]
+        body = {"operation": operation, "operations": operations}
+        results = self.api.send("POST", "batch", body, headers=self.mfa_headers).data["results"]
         if succeeded := [one["key"] for one in results if not one["error"]]:
             messages.success(self.request, f"{_DONE[operation]} {counted(len(succeeded), noun)}.")
         if failed := [f"{one['key']}: {one['error']['detail']}" for one in results if one["error"]]:

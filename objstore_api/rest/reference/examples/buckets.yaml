@@ -25,6 +25,7 @@ requests:
   post_log_sources: {source_bucket: photos, prefix: photos/}
   put_bucket_logging: &logging {target_bucket: reports, target_prefix: photos/}
   put_bucket_object_lock: &lock {enabled: true, mode: GOVERNANCE, days: 30}
+  put_bucket_mfa_delete: {enabled: true}
   put_bucket_ownership: {ownership: BucketOwnerEnforced}
   put_bucket_policy: &policy
     Version: "2012-10-17"

@@ -98,15 +98,15 @@ def test_a_status_has_to_be_there() -> None:
         buckets.parse_versioning(b"<VersioningConfiguration/>")
 
 
-def test_mfa_delete_may_be_declined_but_not_asked_for() -> None:
+def test_mfa_delete_is_enabled_or_disabled() -> None:
     body = (
         "<VersioningConfiguration><Status>Enabled</Status><MfaDelete>{}</MfaDelete>"
         "</VersioningConfiguration>"
     )
 
-    assert buckets.parse_versioning(body.format("Disabled").encode()) == "Enabled"
+    assert buckets.parse_mfa_delete(body.format("Disabled").encode()) is False
     with pytest.raises(MalformedXML):
-        buckets.parse_versioning(body.format("Enabled").encode())
+        buckets.parse_mfa_delete(body.format("On").encode())
 
 
 @pytest.mark.parametrize("time", ["2026-05-01T12:00:00Z", "Fri, 01 May 2026 12:00:00 GMT"])
