@@ -94,6 +94,7 @@ nav:
       - object-lock.md
       - mfa.md
       - access-logs.md
+      - audit.md
       - Report a vulnerability: repository/SECURITY.md
   - Operate:
       - monitoring.md
@@ -128,6 +129,7 @@ nav:
           - formats/keys.md
           - formats/server-home.md
           - formats/backup.md
+          - formats/audit.md
           - formats/remote-tier.md
           - formats/swift.md
           - formats/iceberg.md

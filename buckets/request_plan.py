@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from buckets.configuration.access import BucketPolicy
+from buckets.configuration.audit import BucketAudit
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.iceberg import IcebergCatalog
 from buckets.configuration.lifecycle import LifecycleConfiguration
@@ -31,16 +32,22 @@ class RequestPlan:
     has_lifecycle: bool = True
     is_warehouse: bool = False
     has_mfa_delete: bool = False
+    audits_reads: bool = False
+    audits_denials: bool = False
 
     @classmethod
     def of(cls, bucket: BucketView) -> RequestPlan:
-        """Parses no document."""
+        """Parses no document but the audit settings."""
         documents, standard = bucket.documents, bucket.storage_classes.get(STANDARD)
         if bucket.manifest_bucket is not None:
             documents = {**bucket.manifest_bucket.documents, **documents}
         is_local = standard is not None and not standard.is_remote
         is_warehouse = IcebergCatalog.KIND in bucket.documents
+        stored = bucket.documents.get(BucketAudit.KIND)
+        audit = BucketAudit.loads(stored, bucket.name) if stored else None
         return cls(
+            audits_reads=audit is not None and audit.reads,
+            audits_denials=audit is not None and audit.denials,
             is_warehouse=is_warehouse,
             has_mfa_delete=MfaDelete.KIND in documents,
             restricts_root=MfaDelete.KIND in documents

@@ -18,6 +18,7 @@ from django.db import InterfaceError, OperationalError, close_old_connections
 
 from objects.access_logs.buffer import LogBuffer
 from objects.ingest.intake import DATABASE_FULL, Intake
+from objects.metadata.audit_records import AuditRecords
 from objects.metadata.commits import Commits, Outcome, Row
 from objects.metadata.found import Found, Question
 from objects.metadata.identities import buckets, callers
@@ -57,8 +58,23 @@ class Store:
     """Everything a verb needs, one per process."""
 
     __slots__ = (
-        "_asking", "_control", "_orm", "_threads", "access_logs", "commits", "config", "intake",
-        "keyring", "lanes", "limiter", "lookups", "read_events", "reads", "recent", "segments",
+        "_asking",
+        "_control",
+        "_orm",
+        "_threads",
+        "access_logs",
+        "audit_records",
+        "commits",
+        "config",
+        "intake",
+        "keyring",
+        "lanes",
+        "limiter",
+        "lookups",
+        "read_events",
+        "reads",
+        "recent",
+        "segments",
         "select_workers",
     )  # fmt: skip
 
@@ -80,6 +96,7 @@ class Store:
             admits=not config.proof.skip_epoch_check,
         )
         self.access_logs = LogBuffer(config.bucket_logs.interval_s)
+        self.audit_records = AuditRecords(lanes)
         self.keyring = Keyring(lanes, config.kms.timeout_s)
         self.limiter = RateLimiter(config)
         self.reads = ReadTracker(lanes)

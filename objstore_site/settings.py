@@ -52,6 +52,7 @@ INSTALLED_APPS = [
     "objstore_features.activity",
     "objstore_features.cdn",
     "objstore_features.events",
+    "objstore_features.audit",
     "objstore_features.inventory",
     "objstore_features.replication",
     "objstore_features.backup",

@@ -264,6 +264,16 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The cluster has several nodes, but some data would not survive the loss of one."}
 
+      - alert: ObjstoreAuditDeliveryBehind
+        expr: objstore_audit_lag_seconds > 300 or objstore_audit_backlog_ratio > 0.25
+        labels: {severity: warning}
+        annotations: {summary: "The audit trail of {{ $labels.bucket }} is behind. Requests fail once its backlog is full."}
+
+      - alert: ObjstoreAuditRefusesRequests
+        expr: sum(increase(objstore_audit_refused_total[5m])) > 0
+        labels: {severity: critical}
+        annotations: {summary: "Requests fail because they cannot be recorded in an audit trail."}
+
       - alert: ObjstoreAccessLogsLost
         expr: sum(increase(objstore_access_log_records_total{result!="delivered"}[15m])) > 0
         labels: {severity: warning}

@@ -12,7 +12,7 @@ from functools import partial
 from time import monotonic
 
 from buckets.configuration.acl import Acl
-from objects.access import grantee_emails
+from objects.access import auditing, grantee_emails
 from objects.access.evaluator import NEEDS_MFA, allows_everything, always_allows, evaluate
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
@@ -58,10 +58,27 @@ async def authorize(
     if parameters.acl is not None:
         parameters.grantee_emails = await grantee_emails.look_up(store, parameters.acl)
     found = await find(store, who, bucket, key, parameters.version_id, wants_version=wants_version)
-    require_operation(found, who, operation, key, parameters)
+    try:
+        require_operation(found, who, operation, key, parameters)
+    except StoreError as error:
+        # A refusal that rests on a remembered look-up is decided again.
+        if not found.is_remembered:
+            context = auditing.context_of(who)
+            await auditing.denial(store, context, found.bucket, error, key, operation)
+        raise
     if who.counted is not None and operation != "CreateBucket":
         await count_against_bucket(store, who, found)
+    if found.bucket is not None and found.bucket.plan.audits_reads and _is_read(found, operation):
+        await auditing.read(store, who, found, operation, key or parameters.prefix)
     return found
+
+
+def _is_read(found: Found, operation: str) -> bool:
+    """Not so for the audit settings, which must stay reachable while the backlog is full."""
+    if operation == "GetBucketLogging":
+        return False
+    is_by_command = found.caller is SYSTEM and OPERATIONS[operation].is_setting
+    return operation.startswith(auditing.READS) and not is_by_command
 
 
 async def find(

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
+from typing import Protocol
+from uuid import UUID
 
 from buckets.configuration.access import BucketPolicy
 from buckets.values import BucketView
@@ -12,9 +14,22 @@ from objstore_core.tenants.policy.parser import ARN_PREFIX, VERSIONS
 from objstore_core.tenants.policy.statements import EVERYONE
 
 
+class Source(Protocol):
+    """The bucket that files are about. It may have been deleted since."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def tenant_id(self) -> UUID: ...
+    @property
+    def account_id(self) -> str: ...
+    @property
+    def canonical_id(self) -> str: ...
+
+
 def decide(
     service: str,
-    source: BucketView,
+    source: Source,
     target: BucketView,
     object_keys: Sequence[str],
     request_keys: Mapping[str, Sequence[str]] | None = None,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from objects.access import authorization, grantee_emails, screening
+from objects.access import auditing, authorization, grantee_emails, screening
 from objects.access.evaluator import evaluate
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
@@ -63,4 +63,6 @@ async def authorize_upload(
 
     authorization.check_now_and_at_commit(found, check)
     await authorization.count_against_bucket(store, who, found)
+    if operation == "ListParts":
+        await auditing.read(store, who, found, operation, key)
     return found, upload

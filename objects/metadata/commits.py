@@ -32,6 +32,7 @@ from objstore_core.base.db.coalesce import Coalescer
 from objstore_core.base.db.pools import COMMIT, MISC, WAITING, Lanes
 from objstore_core.base.errors import (
     AccessDenied,
+    AuditUnavailable,
     FailpointRaised,
     InternalError,
     SlowDown,
@@ -378,6 +379,9 @@ def _refusal(why: psycopg.Error) -> StoreError:
         return StorageFull("The metadata database is full.")
     if getattr(why.diag, "constraint_name", None) == "lock":
         return AccessDenied()
+    if getattr(why.diag, "constraint_name", None) == "audit_backlog":
+        metrics.audit_refused.add()
+        return AuditUnavailable()
     refused = InternalError()
     refused.__cause__ = why
     return refused

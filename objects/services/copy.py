@@ -7,7 +7,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, field, replace
 
 from buckets.values import BucketView
-from objects.access import authorization, copies, grantee_emails, screening
+from objects.access import auditing, authorization, copies, grantee_emails, screening
 from objects.access.copies import Source as Source
 from objects.access.requester import Requester
 from objects.access.uploads import authorize_upload
@@ -204,6 +204,7 @@ async def _authorize_source(
     error, size = None, None
     try:
         version = copies.require_source(target, found, who, source, copies_tags=copies_tags)
+        await auditing.read(store, who, found, "CopySource", source.key)
         # A copy may come from another tenant, whatever its target is confined to.
         if large := await LargeObject.of(store, replace(who, confined_to=None), found):
             version = large.version
@@ -216,6 +217,8 @@ async def _authorize_source(
         return found, version, large
     except StoreError as refused:
         error = refused
+        context = auditing.context_of(who)
+        await auditing.denial(store, context, found.bucket, error, source.key, "CopySource")
         raise
     finally:
         if kind is not None:

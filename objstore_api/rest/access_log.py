@@ -13,6 +13,7 @@ from objects import blocking
 from objects.access.requester import Requester
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
+from objects.services import denials
 from objects.services.access_logs import delivery, recording
 from objects.store import Store
 from objstore_api.rest import problems
@@ -40,12 +41,25 @@ class LoggedRequest:
         return seen if seen is not None and seen.name == self.bucket_name else None
 
     def finish(self, outcome: Outcome) -> None:
-        """From the request's thread."""
+        """From the request's thread. Raises if a denial cannot be audited."""
+        if isinstance(outcome, StoreError) and denials.is_denial(outcome):
+            blocking.call(self._audit, outcome)
         if self._may_be_logged:
             with suppress(StoreError):
-                blocking.call(self.finish_on_loop, outcome)
+                blocking.call(self._log, outcome)
 
     async def finish_on_loop(self, store: Store, outcome: Outcome) -> None:
+        if isinstance(outcome, StoreError):
+            await self._audit(store, outcome)
+        await self._log(store, outcome)
+
+    async def _audit(self, store: Store, error: StoreError) -> None:
+        bucket = self.bucket or self.bucket_name
+        answer = await denials.audited(store, self._view.context, bucket, error, self.key)
+        if answer is not error:
+            raise answer
+
+    async def _log(self, store: Store, outcome: Outcome) -> None:
         bucket = self.bucket
         if bucket is None and self._may_be_logged:
             with suppress(StoreError):  # the log must not fail the request

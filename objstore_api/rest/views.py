@@ -32,7 +32,7 @@ from objstore_api.rest.authentication import BearerAuthentication, ConsoleAuthen
 from objstore_api.rest.parsers import AlwaysJson, BoundedJsonParser
 from objstore_api.rest.serializers import validated
 from objstore_core.base.config import config
-from objstore_core.base.errors import InvalidURI
+from objstore_core.base.errors import InvalidURI, StoreError
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.names import new_id
 from objstore_core.base.observability import metrics
@@ -141,7 +141,10 @@ class ApiView(APIView):
         )
         with acting_as(self.context):
             response = super().dispatch(request, *args, **kwargs)
-            self.finished(self._error or response)
+            try:
+                self.finished(self._error or response)
+            except StoreError as error:
+                response = self.finalize_response(self.request, self.handle_exception(error))
         setattr(response, "request_context", self.context)  # noqa: B010
         setattr(response, "tenant_id", self.tenant_id)  # noqa: B010
         response["X-Request-Id"] = self.context.request_id

@@ -20,6 +20,7 @@ from http import HTTPStatus
 from time import monotonic
 from typing import Any
 
+from objects.services import denials
 from objects.services.access_logs.delivery import is_logged
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
@@ -162,6 +163,8 @@ class Gateway:
                     self._admitted(call, client_s, error)
                 if error is not why:
                     log.exception("request failed", extra={"request_id": call.request_id})
+                if denials.is_denial(error):
+                    error = await self._audited(call, error)
                 reply = await self._error_reply(call, error, incoming, receive)
                 headers = self._headers(call, reply, incoming)
             if "origin" in call.headers:
@@ -272,6 +275,15 @@ class Gateway:
         name = call.operation.name
         if name in _SAMPLED or (name == "PutObject" and isinstance(call.body, Whole)):
             self._store.limiter.adaptive.observe(monotonic() - call.started - client_s, error)
+
+    async def _audited(self, call: Call, error: StoreError) -> StoreError:
+        is_known = hasattr(call, "found") and call.found.question.bucket is not None
+        bucket = call.found.bucket if is_known else call.bucket
+        principal = "anonymous" if call.caller is None else call.caller.key_id
+        context = request_context.RequestContext(
+            call.operation.name, principal, call.request_id, call.peer, "s3"
+        )
+        return await denials.audited(self._store, context, bucket, error, call.key)
 
     def _error(self, call: Call, error: StoreError) -> Reply:
         metrics.errors.add((error.code, call.operation.name))

@@ -14,6 +14,7 @@ from typing import Any
 
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
+from objects.services import denials
 from objects.services.access_logs import delivery, recording
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
@@ -37,6 +38,7 @@ from objstore_core.base.io.incoming import Receive, Watch, drain
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.observability import metrics
 from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.base.request_context import RequestContext
 from objstore_features.activity.explanations import explain
 from objstore_features.activity.recorder import Failure, Recorder
 from objstore_features.cdn.cacheability import NOT_SHARED
@@ -104,7 +106,7 @@ class Gateway:
                 response = await routing.dispatch(request, self._store)
         except Exception as failure:
             if isinstance(failure, StoreError):
-                error = failure
+                error = await self._audited(request, failure)
             else:
                 error = InternalError()
                 log.exception("Request failed", extra={"request_id": request.request_id})
@@ -125,6 +127,15 @@ class Gateway:
             if is_waiting or not await drain(incoming, _DRAIN_BYTES, _DRAIN_S):
                 response.headers["connection"] = "close"
         return response, error
+
+    async def _audited(self, request: Request, error: StoreError) -> StoreError:
+        principal = request.caller.key_id if request.caller else "anonymous"
+        context = RequestContext(
+            request.operation.name, principal, request.request_id, request.peer, "swift"
+        )
+        seen = request.who.bucket
+        bucket = seen if seen and seen.name == request.bucket else request.bucket
+        return await denials.audited(self._store, context, bucket, error, request.key or None)
 
     async def _probe(self, request: Request) -> Response:
         problems = await self.readiness.problems() if request.raw_path == b"/ready" else []

@@ -234,6 +234,16 @@ DELIVER = Family(
     subject="event target",
     external=True,
 )
+AUDIT = Family(
+    name="audit",
+    does="Chains the records of a bucket's audit trail, and delivers them.",
+    subject="trail",
+    # A full backlog gets no new record that would revive a failed job.
+    attempts=30_000,
+    backoff_max_s=60.0,
+    slice_s=10.0,
+    external=True,
+)
 CDN = Family(
     name="cdn",
     does="Queues CDN purges for new changes.",

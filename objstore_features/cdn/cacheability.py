@@ -65,6 +65,8 @@ def is_shareable(found: Found, client: Client, version_id: str | None = None) ->
     Not so with SSE-C, which needs the request's key, nor with a Swift manifest, whose segments
     have their own permissions and change on their own.
     """
+    if found.bucket is not None and found.bucket.plan.audits_reads:
+        return False  # a cache would answer without a record
     version = found.version
     if version is None or swift_headers.is_manifest(version.headers):
         return False

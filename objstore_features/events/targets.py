@@ -15,6 +15,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q, QuerySet
 from urllib3.util import parse_url
 
+from buckets.configuration.audit import BucketAudit
 from buckets.configuration.notifications import BROKER_KINDS, NotificationRule, Notifications
 from buckets.models import Bucket, BucketDocument
 from buckets.values import BucketView
@@ -35,6 +36,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
 from objstore_core.django_helpers.dependents import Dependent
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import accounts, audit
@@ -46,6 +48,11 @@ from objstore_features.events.senders import SENDERS, Destination, Send, SendFai
 
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,63}")
 # Its modules are imported on demand, because every gateway loads this one.
+_HAS_AUDIT_RECORDS = """
+SELECT 1 FROM audit_trail t WHERE document ->> 'event_target' = %s
+   AND (EXISTS (SELECT FROM audit_record WHERE trail_id = t.id)
+        OR EXISTS (SELECT FROM audit_chain WHERE trail_id = t.id AND delivered < length))
+"""
 _BROKERS = "objstore_features.events.brokers"
 # These decide who gets a target's credentials.
 _PEER_FIELDS = ("url", "ca_cert", "tls_skip_verify")
@@ -188,6 +195,8 @@ def remove(name: str, *, force: bool = False, actor: str) -> None:
             raise DeleteConflict(f"The bucket {bucket} sends events to this target.")
         if target.delivery_set.exists():
             raise DeleteConflict("The target has undelivered events; force discards them.")
+        if statements.one(_HAS_AUDIT_RECORDS, name):
+            raise DeleteConflict("Audit records are waiting for this target.")
     target.delete()
     audit.record(actor, "event_target.remove", name)
 
@@ -283,7 +292,10 @@ def resolve(rule: NotificationRule, kinds: Mapping[str, str]) -> NotificationRul
 
 
 def _senders(name: str) -> Iterator[Bucket]:
-    """The buckets that have a rule for this target."""
+    """The buckets that have a rule for this target, or send it their audit trail."""
+    for audited in BucketDocument.objects.filter(kind=BucketAudit.KIND, body__contains=name):
+        if BucketAudit.loads(audited.body, "").event_target == name:
+            yield audited.bucket
     rows = BucketDocument.objects.filter(kind=Notifications.KIND, body__contains=name)
     for row in rows.select_related("bucket"):
         if any(rule.target == name for rule in Notifications.loads(row.body).rules):

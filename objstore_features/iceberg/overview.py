@@ -14,7 +14,7 @@ from objstore_features.iceberg import names, namespaces
 from objstore_features.iceberg.files import Json
 from objstore_features.iceberg.names import Name
 from objstore_features.iceberg.state import Entry
-from objstore_features.iceberg.warehouse import Warehouse
+from objstore_features.iceberg.warehouse import Warehouse, audit_read
 
 MAX_SNAPSHOTS = 100
 
@@ -35,6 +35,7 @@ async def list_all(
 async def describe(store: Store, who: Requester, bucket: str, name: Name) -> Json:
     """A table with its columns and newest snapshots, or a view with its SQL."""
     warehouse = await Warehouse.open(store, who, bucket)
+    await audit_read(store, who, warehouse.found, "IcebergListTables", ())
     kind = warehouse.state.relations.get(name, Entry("table", name)).kind
     entry = warehouse.find(kind, name, "GetTableData")
     metadata = await warehouse.files(entry).read_metadata(entry.metadata)

@@ -10,7 +10,7 @@ from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from buckets.values import BucketView
-from objects.access import authorization, tables
+from objects.access import auditing, authorization, tables
 from objects.access.evaluator import evaluate
 from objects.access.request import AccessRequest
 from objects.access.requester import Requester
@@ -131,6 +131,11 @@ class Warehouse:
     def _decide(self, action: str, target: Entry) -> Decision:
         on_files = self.request(TABLE_ACTIONS[action], target.metadata or names.folder(target.name))
         return tables.decide(evaluate, on_files, action, _path(target))
+
+
+async def audit_read(store: Store, who: Requester, found: Found, action: str, name: Name) -> None:
+    """Record an answer that comes from the catalog's own state, before it is sent."""
+    await auditing.read(store, who, found, action, "/".join(name) or None)
 
 
 async def locate(store: Store, bucket: BucketView, path: str) -> str:

@@ -27,7 +27,7 @@ _READING_VERBS = frozenset({"list", "show", "host"})
 # These name a bucket with the option `bucket`; `bucket` itself with `name`.
 _BUCKET_NOUNS = frozenset(
     {"website", "lifecycle", "lock", "access_log", "inventory", "replication", "tier", "tiering",
-     "cdn", "durability"}
+     "cdn", "durability", "audit"}
 )  # fmt: skip
 # Django's own, and what only the calling process can use.
 _LOCAL_OPTIONS = frozenset({"does", "stdout", "stderr"})

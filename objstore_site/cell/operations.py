@@ -48,6 +48,7 @@ _MODULES = (
     "objstore_features.namespace.placing",
     "objstore_features.namespace.remote_logins",
     "objstore_features.namespace.remote_objects",
+    "objstore_features.audit.routing",
     "objstore_features.namespace.upkeep",
     "objstore_site.cell.first_credentials",
     "objstore_api.rest.remote_calls",

@@ -19,6 +19,7 @@ GROUPS = {
         "lifecycle": "Preview what a bucket's lifecycle rules would do",
         "lock": "Set the retention and legal hold of an object",
         "website": "Serve a bucket as a static website",
+        "audit": "Keep and verify a durable record of a bucket's operations",
         "access_log": "Deliver a bucket's access log to another bucket",
         "inventory": "Schedule reports that list a bucket's objects",
         "usage": "Show requests and bytes by day",

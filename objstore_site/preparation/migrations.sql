@@ -4652,6 +4652,21 @@ CREATE INDEX "object_rename_source_id_adada8c7" ON "object_rename" ("source_id")
 CREATE INDEX "object_rename_marker_id_845ffd1f" ON "object_rename" ("marker_id");
 CREATE INDEX "object_rename_created_4f1aa8c1" ON "object_rename" ("created");
 
+-- migration objstore_audit.0001_initial
+CREATE TABLE "audit_trail" ("id" uuid NOT NULL PRIMARY KEY, "source_id" uuid NOT NULL, "name" text NOT NULL, "tenant_id" uuid NOT NULL, "account_id" text NOT NULL, "canonical_id" text NOT NULL, "document" jsonb NOT NULL, "backlog" bigint DEFAULT 0 NOT NULL, "last_error" text DEFAULT '' NOT NULL);
+CREATE TABLE "audit_chain" ("id" uuid NOT NULL PRIMARY KEY, "database_run" text NOT NULL, "length" bigint NOT NULL, "head" text NOT NULL, "delivered" bigint NOT NULL, "delivered_head" text NOT NULL, "unsent" text NOT NULL, "extended" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "trail_id" uuid NOT NULL);
+CREATE TABLE "audit_record" ("id" uuid NOT NULL PRIMARY KEY, "position" bigint NOT NULL, "at" timestamp with time zone NOT NULL, "body" text NOT NULL, "trail_id" uuid NOT NULL);
+CREATE OR REPLACE FUNCTION audit_setting() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN RETURN NULL; END';
+CREATE OR REPLACE TRIGGER audit_set AFTER INSERT OR UPDATE ON bucket_document FOR EACH ROW
+    WHEN (NEW.kind = 'audit') EXECUTE FUNCTION audit_setting();
+CREATE OR REPLACE TRIGGER audit_removed AFTER DELETE ON bucket_document FOR EACH ROW
+    WHEN (OLD.kind = 'audit') EXECUTE FUNCTION audit_setting();
+CREATE INDEX "audit_trail_name_a2bced70" ON "audit_trail" ("name");
+CREATE INDEX "audit_trail_name_a2bced70_like" ON "audit_trail" ("name" text_pattern_ops);
+CREATE INDEX "audit_chain_trail_id_d074ad8a" ON "audit_chain" ("trail_id");
+CREATE INDEX "audit_record_order" ON "audit_record" ("trail_id", "position");
+
 -- migration objstore_backup.0001_initial
 CREATE TABLE "backup" ("id" text NOT NULL PRIMARY KEY, "state" text NOT NULL, "finished" timestamp with time zone NOT NULL, "restorable_until" timestamp with time zone NULL, "tested" timestamp with time zone NULL, "chain" text NOT NULL, "size_bytes" bigint NOT NULL, "stored_bytes" bigint NOT NULL);
 CREATE TABLE "backup_state" ("id" smallint NOT NULL PRIMARY KEY, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "destination" text DEFAULT '' NOT NULL, "attempted" timestamp with time zone NULL, "failures" integer DEFAULT 0 NOT NULL, "error" text DEFAULT '' NOT NULL, "unavailable" text DEFAULT '' NOT NULL, "chain" text DEFAULT '' NOT NULL, "timeline" integer DEFAULT 0 NOT NULL, "archived_lsn" bigint DEFAULT 0 NOT NULL, "archived" timestamp with time zone NULL, "polled" timestamp with time zone NULL, "wal_error" text DEFAULT '' NOT NULL, "wal_unavailable" text DEFAULT '' NOT NULL, "maintained" timestamp with time zone NULL, "maintenance_error" text DEFAULT '' NOT NULL, "degraded_files" integer DEFAULT 0 NOT NULL);

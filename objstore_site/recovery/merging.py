@@ -128,6 +128,8 @@ def merge(stage: Staged) -> Merged:
     result.conflicts += revoke_grants(
         stage, f"t.bucket_id IN (TABLE retained) AND NOT {has_returned}"
     )
+    # Only one history can have extended a chain, though both may have delivered its last file.
+    stage.take("audit_chain", "t.length > (SELECT length FROM audit_chain WHERE id = t.id)")
     stage.run(_EVENTS)
     result.versions_added = stage.run(_COUNT, "insert")[0][0]
     result.versions_removed = stage.run(_COUNT, "delete")[0][0]

@@ -115,6 +115,8 @@ def keep(stage: Staged, *, keeps_access: bool) -> Protected:
     remarks += _keep_buckets(stage) + _keep_tenants(stage, keeps_access or is_cell)
     if keeps_access or is_cell:
         _keep_identities(stage)
+    stage.run(_DELETED_BUCKETS)
+    _keep_audit_trails(stage)
     if keeps_access:
         remarks += _keep_access(stage)
     if is_cell:
@@ -187,6 +189,14 @@ def _keep_tenants(stage: Staged, keeps_access: bool) -> list[str]:
     return remarks
 
 
+def _keep_audit_trails(stage: Staged) -> None:
+    """They never go back, and neither does the setting."""
+    _follow_documents(stage, f"t.kind = 'audit' AND {_IS_KNOWN}")
+    stage.drop("audit_record")
+    for table in ("audit_trail", "audit_chain", "audit_record"):
+        stage.take(table)
+
+
 def _keep_identities(stage: Staged) -> None:
     for table in access_tables.IDENTITIES:
         is_needed = "t.is_root AND t.tenant_id IN (SELECT id FROM tenant)"
@@ -198,7 +208,6 @@ def _keep_access(stage: Staged) -> list[str]:
     journal = stage.journal
     [(reaches_back,)] = stage.run(_REACHES_BACK, journal.lineage, journal.snapshot.name.number)
     stage.run(_ACLS, reaches_back)
-    stage.run(_DELETED_BUCKETS)
     stage.run(
         "UPDATE bucket o SET legacy_acls = t.legacy_acls FROM later.bucket t WHERE o.id = t.id"
     )

@@ -12,7 +12,7 @@ class Handler(BaseHTTPRequestHandler):
         status = self.server.status_for(body)
         if status == 200:
             self.server.requests.append((self.headers, body))
-            self.server.records += json.loads(body)["Records"]
+            self.server.records += json.loads(body).get("Records", [])
         self.send_response(status)
         self.end_headers()
 

@@ -16,6 +16,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status, queries
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_core.jobs.models import STATES, FeedCursor
+from objstore_features.audit import status as audit_status
 from objstore_features.backup import status as backup_status
 from objstore_features.cdn import purges as cdn_purges
 from objstore_features.events import delivery
@@ -103,6 +104,7 @@ def measure() -> None:
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
     access_report.measure()
+    audit_status.measure()
     availability.measure()
     backup_status.measure()
     cdn_purges.measure()

@@ -7,7 +7,6 @@ from django.db import transaction
 from buckets import control
 from buckets.configuration.access_logging import DATE_SOURCES, BucketLogging
 from objects.services.access_logs import targets
-from objstore_core.base.errors import AccessDenied
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 
 
@@ -37,13 +36,7 @@ class Command(NounCommand):
         source = control.get(options["bucket"])
         name, _, prefix = options["target"].removeprefix("s3://").partition("/")
         settings = BucketLogging(name, prefix, options["partition_by"])
-        with control.locked(targets.find_target(name).id):
-            target = targets.find_target(name)
-            try:
-                targets.require_accepted(source, target, prefix)
-            except AccessDenied:
-                policy = targets.accepting_policy(target, source, prefix)
-                control.configure(target.id, policy, actor=ACTOR)
+        targets.make_accept(source, name, prefix, actor=ACTOR)
         control.configure(source.id, targets.checked(source, settings), actor=ACTOR)
         return self.show(options)
 

@@ -21,7 +21,9 @@ from objstore_core.tenants.principal import SYSTEM
 SERVICE = "logging.s3.amazonaws.com"
 
 
-def require_accepted(source: BucketView, target: BucketView, prefix: str, name: str = "") -> None:
+def require_accepted(
+    source: service_principals.Source, target: BucketView, prefix: str, name: str = ""
+) -> None:
     """Raise unless the target's policy or ACL lets the log service write below the prefix."""
     decision = service_principals.decide(SERVICE, source, target, [prefix, prefix + name])
     if decision is False:
@@ -75,6 +77,16 @@ async def accept_source(
         bucket_changes.configure(found, accepting_policy(target, source, prefix))
 
     await bucket_changes.change(store, found, apply)
+
+
+def make_accept(source: BucketView, name: str, prefix: str, *, actor: str) -> None:
+    """For commands: extend the named bucket's policy, unless it accepts the source's files."""
+    with control.locked(find_target(name).id):
+        target = find_target(name)
+        try:
+            require_accepted(source, target, prefix)
+        except AccessDenied:
+            control.configure(target.id, accepting_policy(target, source, prefix), actor=actor)
 
 
 def checked(source: BucketView, settings: BucketLogging) -> BucketLogging:

@@ -15,7 +15,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from tarfile import TarInfo
 
-from objects.access import authorization
+from objects.access import auditing, authorization
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -147,14 +147,14 @@ class _Unpacking:
             count += 1
             if count > MAX_ENTRIES:
                 raise InvalidRequest(f"An archive has at most {MAX_ENTRIES} entries.")
-            self._plan(entry)
+            await self._plan(entry, audits=True)
             await _Content(archive, entry).skip()
 
     async def write(self, archive: TarReader) -> None:
         try:
             while entry := await asyncio.to_thread(archive.next_entry):
                 content = _Content(archive, entry)
-                if planned := self._plan(entry):
+                if planned := await self._plan(entry):
                     await self._start(*planned, content)
                 await content.skip()
             while self._writes:
@@ -189,10 +189,11 @@ class _Unpacking:
             object_size=body.length,
         )
 
-    def _plan(self, entry: TarInfo) -> tuple[str, Draft] | None:
+    async def _plan(self, entry: TarInfo, *, audits: bool = False) -> tuple[str, Draft] | None:
         """The key and the draft of an entry; None if it is left out."""
         if entry.isdir() and (self._options.skips_directories or not _segments(entry.name)):
             return None
+        key = entry.name
         try:
             key = _key_of(entry, self._options.prefix)
             draft = _draft_of(entry, self._draft)
@@ -201,6 +202,9 @@ class _Unpacking:
                 self._who, OPERATIONS["PutObject"], key, Parameters.of_draft(draft), self._found
             )
         except StoreError as error:
+            if audits:
+                context = auditing.context_of(self._who)
+                await auditing.denial(self._store, context, self._bucket, error, key)
             if self._options.skips_refused:
                 return None
             raise type(error)(

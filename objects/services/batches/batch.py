@@ -20,7 +20,7 @@ from objects.metadata.commits import Outcome, Row
 from objects.metadata.outcomes import refusal
 from objects.services import other_cells
 from objects.services.batches import batch_cells, overwrites
-from objects.services.batches.batch_log import log_items
+from objects.services.batches.batch_log import audit_denials, log_items
 from objects.services.batches.batch_plan import Item, Plan, plan
 from objects.store import Store
 from objects.values import wire
@@ -98,6 +98,7 @@ async def run(
     tried = [(one.item, one.error) for one in results if one.status in ("succeeded", "failed")]
     if not dry_run:
         await log_items(store, who, tried)
+    await audit_denials(store, who, tried)
     return results
 
 

@@ -1,11 +1,14 @@
-"""Adds the items of a batch to the access logs of their buckets."""
+"""Adds the items of a batch to the access logs and audit trails of their buckets."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 
+from objects.access import auditing
 from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
+from objects.services import denials
 from objects.services.access_logs import recording
 from objects.services.batches.batch_plan import Item
 from objects.store import Store
@@ -28,6 +31,26 @@ async def log_items(
                 recording.add_step(
                     store, who, found, shown, key, version_id=version_id, error=error
                 )
+
+
+async def audit_denials(
+    store: Store, who: Requester, outcomes: Sequence[tuple[Item, StoreError | None]]
+) -> None:
+    """Record each denied item at its source and its destination, or raise."""
+
+    async def record(error: StoreError, bucket: str, key: str) -> None:
+        answer = await denials.audited(store, auditing.context_of(who), bucket, error, key)
+        if answer is not error:
+            raise answer
+
+    await asyncio.gather(
+        *(
+            record(error, *place)
+            for item, error in outcomes
+            if error is not None and denials.is_denial(error)
+            for place in {item.destination, (item.bucket, item.key)}
+        )
+    )
 
 
 async def log_listing(

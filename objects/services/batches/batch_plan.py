@@ -9,7 +9,7 @@ from uuid import UUID
 from buckets.configuration.acl import Acl
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
-from objects.access import authorization, copies, grantee_emails, mfa
+from objects.access import auditing, authorization, copies, grantee_emails, mfa
 from objects.access.ownership import foreign_owner, owner_of_new, writer_of
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -117,6 +117,7 @@ async def plan(store: Store, who: Requester, item: Item, *, may_rename: bool = F
         version = copies.require_source(target, source, who, named, copies_tags=True)
     except InvalidRequest:
         raise NoSuchVersion("The version is a delete marker.", key=item.key) from None
+    await auditing.read(store, who, source, "CopySource", item.key)
     headers, large = await _content(store, who, item, source, target)
     draft = _draft(item, source, target, headers)
     emails = await grantee_emails.look_up(store, draft.acl)

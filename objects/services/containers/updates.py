@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objects.access import authorization
+from objects.access import auditing, authorization
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
 from objects.engine.copying import PlannedCopy
@@ -87,6 +87,7 @@ async def delete_listed(store: Store, who: Requester, bucket: str, key: str) -> 
         await _delete(store, who, found, bucket, key)
     except StoreError as refused:
         error = refused
+        await auditing.denial(store, auditing.context_of(who), found.bucket, error, key)
         raise
     finally:
         recording.add_step(store, who, found, "BATCH.DELETE.OBJECT", key, error=error, status=204)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any, NamedTuple
 
+from objects.access import auditing
 from objects.access.requester import Requester
 from objects.access_logs.records import Record
 from objects.metadata.found import Question
@@ -78,6 +79,7 @@ async def run(
         result = await operation.service(store, who, bucket, key, **arguments)
     except StoreError as error:
         record.status, record.error_code = error.public.status, error.public.code
+        await auditing.denial(store, auditing.context_of(who), who.bucket, error, key or None)
         raise
     else:
         record.status = 200

@@ -6,12 +6,13 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from objects.access import authorization, mfa
+from objects.access import auditing, authorization, mfa
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
+from objects.services import denials
 from objects.services.access_logs import recording
 from objects.store import Store
 from objects.values import wire
@@ -88,10 +89,18 @@ async def delete_many(
             failure.__cause__ = cause
             return failure
 
+    async def audited(entry: Entry, outcome: Deleted | StoreError) -> Deleted | StoreError:
+        if not isinstance(outcome, StoreError):
+            return outcome
+        context = auditing.context_of(who)
+        return await denials.audited(store, context, found.bucket, outcome, entry.key)
+
     outcomes: list[Deleted | StoreError] = []
     for first in range(0, len(entries), _AT_ONCE):
         chunk = slice(first, first + _AT_ONCE)
         outcomes += await asyncio.gather(*map(run, entries[chunk], checked[chunk]))
+    if found.bucket.plan.audits_denials:
+        outcomes = await asyncio.gather(*map(audited, entries, outcomes))
     for entry, outcome in zip(entries, outcomes, strict=True):
         recording.add_step(
             store,

@@ -37,6 +37,7 @@ SECTIONS = (
         "Serve a bucket as a website, and log its requests.",
         "publishing bucket_website bucket_logging",
     ),
+    Section("Audit trails", "Durable records of a bucket's use.", "audit_trails bucket_audit"),
     Section("Iceberg", "The tables of a bucket that is a warehouse.", "iceberg bucket_iceberg"),
     Section("Inventory", "Scheduled lists of a bucket's objects.", "inventory"),
     Section("Access keys", "Credentials for S3 clients.", "access_keys ssh_keys"),

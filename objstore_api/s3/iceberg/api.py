@@ -18,6 +18,7 @@ from objstore_api.s3.wire import Call, Reply
 from objstore_core.base.errors import MethodNotAllowed, NoSuchWarehouse, NotAcceptable
 from objstore_core.base.io.streams import SMALL, read_all
 from objstore_core.base.names import is_bucket_name
+from objstore_features.iceberg.warehouse import audit_read
 
 _PATTERNS = [
     (re.compile("/_iceberg" + re.sub(r"\{\w+\}", "([^/]+)", route.path) + "/?"), route)
@@ -35,16 +36,20 @@ async def serve(call: Call, store: Store) -> Reply:
     route, parts = _match(call)
     call.operation = replace(entry.OPERATION, name=f"Iceberg{route.name}")
     call.query = dict(parse_qsl(call.raw_query.decode(errors="replace"), keep_blank_values=True))
+    if is_bucket_name(bucket := entry.warehouse_of(call.raw_path, call.raw_query)):
+        call.bucket = bucket  # so that a refused credential is audited
     body = await read_all(call.body, MAX_BODY_BYTES)
     caller = await authentication.authenticate(call, store, body, is_log_in=False)
-    if not is_bucket_name(bucket := entry.warehouse_of(call.raw_path, call.raw_query)):
+    if call.bucket is None:
         raise NoSuchWarehouse()
-    call.bucket, call.found = bucket, await store.look(Question(caller.key_id, bucket))
+    call.found = await store.look(Question(caller.key_id, bucket))
     who = Requester(caller.key_id, call)
     await admission.admit(store, who, bucket)
     name = (*namespace_of(parts[0]), *parts[1:]) if parts else ()
     document = await asyncio.to_thread(parse_body, body) if body else {}
     result = await route.handler(Request(call, (store, who, bucket), route.kind, name, document))
+    if call.method in ("GET", "HEAD"):
+        await audit_read(store, who, call.found, call.operation.name, name)
     return Reply(204) if result is None or call.method == "HEAD" else entry.json_reply(result)
 
 

@@ -15,6 +15,7 @@ from django.db.models.functions import Now
 
 from buckets import control, directory
 from buckets.configuration.access import BucketPolicy
+from buckets.configuration.audit import BucketAudit
 from buckets.configuration.encryption import BucketEncryption
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.notifications import Notifications
@@ -178,6 +179,9 @@ def _missing_for(tenant_id: UUID, kind: str, body: Any) -> Iterator[str]:
         names = {name for name, owner in usable if owner in owners}
         wanted = {rule.target for rule in Notifications.loads(body).rules}
         yield from (f"the event target {name}" for name in sorted(wanted - names))
+    elif kind == BucketAudit.KIND and (target := BucketAudit.loads(body, "").event_target):
+        if not any(one.tenant_id in owners for one in EventTarget.objects.filter(name=target)):
+            yield f"the event target {target}"
     elif kind == ReplicationConfiguration.KIND:
         remotes = Remote.objects.values_list("name", "tenant_id")
         names = {name for name, owner in remotes if owner in owners}

@@ -12,6 +12,7 @@ from buckets import control
 from objstore_api.rest.acls import AclSerializer
 from objstore_api.rest.resources import (
     access_tiering,
+    audit_trails,
     cdn,
     configuration,
     events,
@@ -177,6 +178,7 @@ SETTINGS = (
     _setting("intelligent_tiering", access_tiering.ArchiveRulesSerializer),
     _setting("notifications", events.NotificationsSerializer, _Rules),
     _setting("logging", publishing.LoggingSerializer),
+    _setting("audit", audit_trails.AuditSettingsSerializer),
     _setting("inventory", inventory.InventorySerializer),
     _setting("replication", replication.ReplicationSerializer, _Rules),
 )

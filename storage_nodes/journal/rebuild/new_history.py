@@ -120,6 +120,7 @@ def begin_history(
     connection.execute("SELECT history_begin(%s)", [cause])
     connection.execute("DELETE FROM journal_state")
     connection.execute("SELECT namespace_recovered()")
+    connection.execute("SELECT audit_recovered(%s)", [cause])
     [(in_doubt,)] = connection.execute(_IN_DOUBT)
     if not in_doubt:
         return []

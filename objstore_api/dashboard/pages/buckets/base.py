@@ -18,6 +18,7 @@ from objstore_api.rest.configuration import Json
 from objstore_core.base.errors import (
     AccessDenied,
     AccountProblem,
+    AuditUnavailable,
     InvalidArgument,
 )
 from objstore_core.base.names import is_bucket_name
@@ -48,6 +49,7 @@ TAB_GROUPS = {
         "traffic": ("Traffic", ""),
         "notifications": ("Notifications", "GetBucketNotification"),
         "logging": ("Logs", "GetBucketLogging"),
+        "audit": ("Audit", "GetBucketLogging"),
     },
     "Settings": {
         "settings": ("General", "ListBucket GetBucketVersioning GetBucketTagging DeleteBucket"),
@@ -106,6 +108,10 @@ class BucketPage(PageView):
         try:
             return self.api.get(f"{self.resource}/{path}", **query)
         except (AccessDenied, AccountProblem):
+            return None
+        except AuditUnavailable:
+            if self.tab != "audit":  # that page explains a full backlog, and can raise its limit
+                raise
             return None
 
     def may(self, action: str, key: str | None = None) -> bool:

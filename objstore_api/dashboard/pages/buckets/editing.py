@@ -26,6 +26,7 @@ CONFLICT = "These settings were changed after you opened them. Open the tab agai
 # The action that changing each part takes, without `s3:`.
 _ACTIONS = {
     "acl": "PutBucketAcl",
+    "audit": "PutBucketLogging",
     "cdn": "PutBucketWebsite",
     "cors": "PutBucketCORS",
     "encryption": "PutEncryptionConfiguration",

@@ -89,10 +89,8 @@ class WebsiteView(SettingsPage):
         return {"addresses": [f"{endpoint.scheme}://{host}{port}/" for host in hosts]}
 
 
-@page("buckets/<str:bucket>/logging/", "bucket_logging")
-class LoggingView(SettingsPage):
-    tab, template = "logging", "forms"
-    cards = (LoggingForm,)
+class LogTargetPage(SettingsPage):
+    """Makes the target bucket accept the files, if it does not yet."""
 
     def save(self, part: str, document: Json, etag: str) -> None:
         try:
@@ -103,3 +101,9 @@ class LoggingView(SettingsPage):
             source = {"source_bucket": self.bucket, "prefix": document.get("target_prefix", "")}
             self.api.post(f"buckets/{document['target_bucket']}/log-sources", source)
             super().save(part, document, etag)
+
+
+@page("buckets/<str:bucket>/logging/", "bucket_logging")
+class LoggingView(LogTargetPage):
+    tab, template = "logging", "forms"
+    cards = (LoggingForm,)

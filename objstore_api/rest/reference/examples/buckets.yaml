@@ -22,6 +22,8 @@ requests:
     rules: [{id: expire-tmp, prefix: tmp/, expiration_days: 30, abort_uploads_days: 7}]
   post_lifecycle_dry_run: *lifecycle
   patch_bucket_limits: {quota_bytes: 107374182400}
+  put_bucket_audit: &audit
+    {target_bucket: vault, target_prefix: audit/, event_target: "", reads: true, denials: true, max_backlog: 1000000}
   post_log_sources: {source_bucket: photos, prefix: photos/}
   put_bucket_logging: &logging {target_bucket: reports, target_prefix: photos/}
   put_bucket_object_lock: &lock {enabled: true, mode: GOVERNANCE, days: 30}
@@ -59,6 +61,11 @@ responses:
   InventoryStatus: {id: daily}
   Lifecycle: *lifecycle
   Limits: {rate_limit: null, quota_bytes: 107374182400, quota_objects: null, used_bytes: 2516582400, used_objects: 1200}
+  AuditSettings: *audit
+  AuditStatus:
+    trails:
+      - {destination: "s3://vault/audit/", folder: photos/5d41402abc4b2a76b9719d911017c592/, delivered: 1200, waiting: 3, last_error: ""}
+  AuditVerification: {intact: true, records: 1200, problems: [], unchecked: []}
   Logging: *logging
   ObjectLock: *lock
   Policy: *policy
