@@ -8,7 +8,11 @@ from datetime import date
 from pathlib import Path
 
 from objects import blocking
-from objstore_core.base.errors import InvalidRequest, InvalidTargetBucketForLogging
+from objstore_core.base.errors import (
+    InvalidRequest,
+    InvalidTargetBucketForLogging,
+    NoSuchConfiguration,
+)
 from objstore_core.django_helpers import statements
 from objstore_features.audit import chaining, routing
 from objstore_features.audit.checking import Scan
@@ -49,7 +53,7 @@ def verify(
         result.problems += scan.problems
         has_checked = True
     if not has_checked:
-        raise InvalidRequest(
+        raise NoSuchConfiguration(
             "The bucket has no trail in a target bucket. For an event target, save its files and"
             " run `objstore audit verify --directory`."
         )

@@ -2,8 +2,9 @@
 
 import json
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import AsyncMock, Mock, patch
 
+import orjson
 import psycopg
 import pytest
 from django.core.management import CommandError
@@ -13,11 +14,12 @@ from objstore_core.base.errors import DeleteConflict
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import NotYet
-from objstore_features.audit import chaining, format, status
+from objstore_features.audit import chaining, format, routing, status
 from objstore_features.audit.checking import Scan
 from objstore_features.audit.models import Trail
 from objstore_features.events import targets
 from objstore_features.events.senders import Destination
+from objstore_features.namespace.transport import calls
 from tests.support.audit import LOCK, deliver, enable, files
 from tests.support.commands import run, run_json
 from tests.support.webhook import webhook
@@ -168,3 +170,22 @@ def test_the_golden_file_is_read_and_written_alike(api, vault):
     assert (scan.records, scan.problems) == (4, [])
     assert "".join(format.encode(one)[1] for one in golden) == GOLDEN.read_text()
     assert [one.keys() for one in golden] == [one.keys() for one in new]
+
+
+def test_a_scan_survives_the_way_to_another_cell(api, bucket, vault):
+    async def request(pool, name, arguments, data):
+        sent = orjson.loads(orjson.dumps(arguments))
+        answer = await calls.OPERATIONS[name](api.site.store, data, **sent)
+        return Mock(json=AsyncMock(return_value=orjson.loads(orjson.dumps(answer))))
+
+    elsewhere = {"_other_cell": AsyncMock(return_value="west"), "membership": Mock()}
+    with (
+        patch.multiple(routing, pool_of=Mock(), **elsewhere),
+        patch.object(calls, "request", request),
+    ):
+        assert verify(api, bucket) == {
+            "intact": True,
+            "records": 8,
+            "problems": [],
+            "unchecked": [],
+        }

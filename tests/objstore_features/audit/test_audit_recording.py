@@ -8,10 +8,14 @@ from dataclasses import replace
 import pytest
 from django.core.management import CommandError
 
+from objects import blocking
+from objects.access.requester import system
 from objects.models import Version
+from objects.services.versions import delete
 from objstore_api.s3.gateway import Gateway
 from objstore_core.base.config import config
 from objstore_core.base.io import bridge
+from objstore_core.base.request_context import RequestContext, acting_as
 from objstore_core.django_helpers import statements
 from tests.support.audit import deliver, enable, new_vault, waiting
 from tests.support.commands import run, run_json
@@ -159,3 +163,11 @@ def test_apply_enables_it_once(api, bucket, tmp_path):
     for _ in range(2):
         run("apply", str(file))
     assert waiting(bucket, "action") == [("audit.insert",)]
+
+
+def test_a_job_is_recorded_even_in_a_full_backlog(api, bucket):
+    enable(api, bucket, "--max-backlog=10")
+    assert [api.s3("PUT", f"/{bucket}/a", b"1").status for _ in range(10)][-1] == 503
+    with acting_as(RequestContext("lifecycle", origin="job")):
+        blocking.call(delete.delete, system(), bucket, "a")
+    assert waiting(bucket, "action", "operation")[-1] == ("delete", "lifecycle")

@@ -12,7 +12,7 @@ from objstore_api.dashboard.pages.buckets.fields import exact_text
 from objstore_api.dashboard.pages.buckets.publishing import LogTargetPage
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
-from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.errors import InvalidRequest, NoSuchConfiguration
 
 
 class AuditForm(SettingsForm):
@@ -60,6 +60,6 @@ class AuditTrailView(LogTargetPage):
             since = self.request.GET.get("since") or None
             try:
                 shown["verified"] = self.api.get(f"{self.resource}/audit/verification", since=since)
-            except InvalidRequest as error:
+            except (InvalidRequest, NoSuchConfiguration) as error:
                 shown["not_verified"] = error.message
         return shown
