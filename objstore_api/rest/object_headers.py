@@ -11,6 +11,7 @@ from objects.values import encryption_headers as sse
 from objects.values import lock_state as lock
 from objects.values.client import Client
 from objects.values.conditions import told_date
+from objects.values.content_coding import is_compressible
 from objects.values.draft import Conditions, Draft
 from objects.values.validation import content_md5, parse_tagging_header
 from objstore_core.base.errors import InvalidArgument
@@ -67,13 +68,16 @@ def draft_of(headers: Mapping[str, str], client: Client) -> Draft:
     )
 
 
-def cache_headers(version: VersionView) -> dict[str, str]:
+def cache_headers(version: VersionView, *, is_gzip: bool = False) -> dict[str, str]:
     """What a 304 repeats."""
+    vary = "Authorization, Cookie, X-Objstore-Tenant"
+    if is_compressible(version.size, version.headers):
+        vary += ", Accept-Encoding"
     return {
-        "etag": f'"{version.etag}"',
+        "etag": f'W/"{version.etag}"' if is_gzip else f'"{version.etag}"',
         "last-modified": told_date(version.last_modified),
         "cache-control": version.headers.get("cache-control", "private, no-cache"),
-        "vary": "Authorization, Cookie, X-Objstore-Tenant",
+        "vary": vary,
         **NOT_SHARED,
     }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import Any
 
-from django.http import HttpResponse, JsonResponse
+from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.http.response import HttpResponseBase
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers
@@ -18,9 +18,10 @@ from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values.client import MFA_HEADER
 from objects.values.conditions import READ_HEADERS, judge_read, still_applies
+from objects.values.content_coding import accepts_gzip, is_compressible
 from objects.values.draft import Conditions
 from objects.values.lock_state import BYPASS
-from objstore_api.rest import transfers
+from objstore_api.rest import compression, transfers
 from objstore_api.rest.acls import AclSerializer, parse_acl, render_acl
 from objstore_api.rest.fields import Instant
 from objstore_api.rest.object_headers import (
@@ -82,6 +83,14 @@ class VersionedView(DataView):
 @route("buckets/<str:bucket>/objects/<key:key>")
 class ObjectView(VersionedView):
     streams_body = True
+    _is_gzip = False
+
+    def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        # Here, so that the access log and callers in process see the stored bytes.
+        response = super().dispatch(request, *args, **kwargs)
+        if self._is_gzip and response.status_code == 200:
+            compression.compress(response)
+        return response
 
     @extend_schema(
         parameters=_READ_PARAMETERS, responses={(200, "*/*"): bytes, (206, "*/*"): bytes, 304: None}
@@ -100,9 +109,11 @@ class ObjectView(VersionedView):
         )
         version = readable.version
         etag, modified = version.etag, version.last_modified
-        repeated = tuple(cache_headers(version).items())
+        is_text = is_compressible(version.size, version.headers)
+        self._is_gzip = is_get and is_text and "range" not in sent and accepts_gzip(sent)
+        repeated = tuple(cache_headers(version, is_gzip=self._is_gzip).items())
         judge_read(sent, etag=etag, last_modified=modified, now=clock.now(), repeated=repeated)
-        status, headers, part = 200, describe(readable), None
+        status, headers, part = 200, describe(readable) | dict(repeated), None
         if still_applies(sent.get("if-range", f'"{etag}"'), etag=etag, last_modified=modified):
             part = parse_range(sent.get("range"), version.size)
         if part is not None:

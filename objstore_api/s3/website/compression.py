@@ -4,24 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import gzip
-import re
 from collections import OrderedDict
 from weakref import WeakKeyDictionary
 
 from objects.metadata.found import VersionView
 from objects.services.versions.read import Readable
 from objects.store import Store
+from objects.values.content_coding import accepts_gzip, is_compressible
 from objstore_api.s3.wire import Call
 
-MIN_BYTES, MAX_BYTES = 256, 8 << 20
+MAX_BYTES = 8 << 20
 CACHE_BYTES = 16 << 20
 _ENTRY_BYTES = 400
 _AT_ONCE = 2
-_TEXT = re.compile(
-    r"(text/[^;]+|[^;]+\+(json|xml)|application/(json|xml|wasm|(x-)?javascript)|font/(otf|ttf))\s*(;|\Z)",
-    re.IGNORECASE,
-)
-_ACCEPTS_GZIP = re.compile(r"(\A|,)\s*gzip\s*(,|\Z|;\s*q=(1|0\.0*[1-9]))", re.IGNORECASE)
 
 
 class _Cache:
@@ -48,15 +43,10 @@ _caches: WeakKeyDictionary[asyncio.AbstractEventLoop, _Cache] = WeakKeyDictionar
 
 def negotiate(call: Call, version: VersionView, headers: dict[str, str]) -> bool:
     """Whether to compress. Adds `Vary` to the headers of a page for which that depends."""
-    if (
-        not MIN_BYTES <= version.size <= MAX_BYTES
-        or "content-encoding" in headers
-        or "no-transform" in headers.get("cache-control", "").lower()
-        or not _TEXT.match(headers["content-type"])
-    ):
+    if version.size > MAX_BYTES or not is_compressible(version.size, headers):
         return False
     headers["vary"] = "Accept-Encoding"
-    return _ACCEPTS_GZIP.search(call.headers.get("accept-encoding", "")) is not None
+    return accepts_gzip(call.headers)
 
 
 async def compressed(store: Store, readable: Readable) -> bytes:
