@@ -4,7 +4,7 @@ Here: which bodies are kept, and for how long. Not here: whether a version is st
 may read it, which each request's look-up has said before anybody asks here.
 
 Promise: what is kept is never old, as a version's bytes never change and its id is never used
-again. After `2 * TURN_S` it comes from the drives again, so that damage of what is read all the
+again. After its lifetime it comes from the drives again, so that damage of what is read all the
 time is met by then.
 """
 
@@ -16,7 +16,6 @@ from uuid import UUID
 from objstore_core.base.io.streams import SMALL
 from objstore_core.base.observability import metrics
 
-TURN_S = 15.0
 # What a body of no length takes: its object, its number and their place in a dictionary.
 _EACH_BYTES = 200
 _KIND = ("bodies",)
@@ -25,9 +24,20 @@ _KIND = ("bodies",)
 class Recent:
     """Up to `room` bytes of bodies; in two halves, of which the older one goes as a whole."""
 
-    __slots__ = ("_before", "_before_bytes", "_bytes", "_half", "_now", "_timer")
+    __slots__ = (
+        "_before",
+        "_before_bytes",
+        "_bytes",
+        "_half",
+        "_now",
+        "_timer",
+        "_turn_s",
+        "max_bytes",
+    )
 
-    def __init__(self, room: int) -> None:
+    def __init__(self, room: int, max_bytes: int = SMALL, ttl_s: float = 30.0) -> None:
+        self.max_bytes = max_bytes
+        self._turn_s = ttl_s / 2
         self._half = room // 2
         # By the version id's number: Python hashes a UUID by calling back.
         self._now: dict[int, bytes] = {}
@@ -45,7 +55,7 @@ class Recent:
     def keep(self, version_id: UUID, body: bytes) -> None:
         """Remember a version's bytes, unless there are many or none."""
         size = len(body) + _EACH_BYTES
-        if not 0 < len(body) <= SMALL or size > self._half or version_id.int in self._now:
+        if not 0 < len(body) <= self.max_bytes or size > self._half or version_id.int in self._now:
             return
         if self._bytes + size > self._half:
             self._turn()
@@ -53,13 +63,13 @@ class Recent:
         self._bytes += size
         metrics.cache_size.set(self._bytes + self._before_bytes, _KIND)
         if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(TURN_S, self._time_is_up)
+            self._timer = asyncio.get_running_loop().call_later(self._turn_s, self._time_is_up)
 
     def _time_is_up(self) -> None:
         self._turn()
         self._timer = None
         if self._before:
-            self._timer = asyncio.get_running_loop().call_later(TURN_S, self._time_is_up)
+            self._timer = asyncio.get_running_loop().call_later(self._turn_s, self._time_is_up)
 
     def _turn(self) -> None:
         self._before, self._now = self._now, {}

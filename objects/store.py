@@ -101,7 +101,8 @@ class Store:
         self.limiter = RateLimiter(config)
         self.reads = ReadTracker(lanes)
         self.read_events = ReadEvents(config.redis.url, self.control)
-        self.recent = Recent(config.caches.bodies)
+        caches = config.caches
+        self.recent = Recent(caches.bodies, caches.body_max_bytes, caches.body_ttl_s)
         self.select_workers = WorkerPool(config.select)
         self._threads = ThreadPoolExecutor(_HASHING_THREADS, "hashing")
         self._control = ThreadPoolExecutor(_CONTROL_THREADS, "control")

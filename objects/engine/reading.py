@@ -18,7 +18,6 @@ from objects.tiers.stream import VersionStream
 from objects.values.chunks import PIECE_BYTES, Decryptor
 from objects.values.envelope import Envelope
 from objstore_core.base.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
-from objstore_core.base.io.streams import SMALL
 from objstore_core.base.ranges import ByteRange
 
 # Up to this many bytes are read in one piece, without a stream.
@@ -138,7 +137,7 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
     """
     start, stop = (0, version.stored_size) if part is None else (part.start, part.stop)
     # A replica's sender chose its id, which may be that of another tenant's deleted version.
-    is_cached = 0 < version.size <= SMALL and version.replication != REPLICA
+    is_cached = 0 < version.size <= store.recent.max_bytes and version.replication != REPLICA
     recent = store.recent.body(version.id) if is_cached else None
     if recent is not None:
         return Reading(version, start, stop, recent if part is None else recent[start:stop])

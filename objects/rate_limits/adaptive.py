@@ -7,6 +7,7 @@ rate starts below that of the busiest tenant, so the lighter ones are not affect
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Hashable
 
 from objstore_core.base.errors import (
@@ -35,7 +36,8 @@ _OVERLOAD = (SlowDown, ServiceUnavailable, UnknownOutcome, RequestStalled)
 class AdaptiveLimit:
     """`rate` is in requests per second, and None while there is no limit."""
 
-    def __init__(self, slow_s: float) -> None:
+    def __init__(self, slow_s: float, min_rate: float = MIN_RATE, max_rate: float = 0) -> None:
+        self._min_rate, self._max_rate = min_rate, max_rate or math.inf
         self._slow_s = slow_s
         self.rate: float | None = None
         self._window_end = self._lift_at = 0.0
@@ -74,13 +76,14 @@ class AdaptiveLimit:
         if 2 * self._bad_samples <= self._samples:
             if self._samples:
                 self._bad_windows, self._busiest = 0, busiest
-                self.rate = self.rate and self.rate * INCREASE
+                self.rate = self.rate and min(self.rate * INCREASE, self._max_rate)
             return
         self._bad_windows += self._samples >= MIN_SAMPLES
         # If nobody sends much, load is not the cause, and refusing requests would not help.
-        if self._bad_windows < BAD_WINDOWS or self._busiest <= MIN_RATE:
+        if self._bad_windows < BAD_WINDOWS or self._busiest <= self._min_rate:
             return
         if self.rate is None:
             log.warning("The store is overloaded; limiting the request rate of the busiest tenants")
-        self.rate = max(MIN_RATE, DECREASE * min(self._busiest, self.rate or self._busiest))
+        lowered = DECREASE * min(self._busiest, self.rate or self._busiest)
+        self.rate = max(self._min_rate, min(lowered, self._max_rate))
         self._lift_at = now + LIFT_AFTER_S

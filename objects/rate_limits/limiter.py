@@ -18,7 +18,10 @@ _MAX_BLOCKED = 10_000
 
 class RateLimiter:
     def __init__(self, config: Config) -> None:
-        self.adaptive = AdaptiveLimit(config.limits.overload_latency_s)
+        limits = config.limits
+        self.adaptive = AdaptiveLimit(
+            limits.overload_latency_s, limits.overload_min_rate, limits.overload_max_rate
+        )
         self._adaptive_buckets = LocalBuckets()
         self._shared = SharedBuckets(config.redis.url)
         # By credential and bucket name (None: any bucket): the scope that is empty, and until when.

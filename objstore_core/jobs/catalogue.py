@@ -121,7 +121,13 @@ SCRUB = Family(
 ANTI_ENTROPY = Family(
     name="anti_entropy",
     does="Compares each drive's files with the database, and repairs missing shards.",
-    every_s=86_400,
+    every_s=config().jobs.anti_entropy_interval_s,
+    slice_s=3.0,
+)
+CHECK_RECENT = Family(
+    name="check_recent",
+    does="Checks that the shards of recent writes exist, and repairs missing ones.",
+    every_s=120,
     slice_s=3.0,
 )
 REBALANCE = Family(

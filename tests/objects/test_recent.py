@@ -7,7 +7,6 @@ from uuid import UUID
 
 import pytest
 
-from objects import recent
 from objects.recent import Recent
 from objstore_core.base.io.streams import SMALL
 from objstore_core.base.names import new_id
@@ -80,11 +79,8 @@ async def test_without_room_nothing_is_kept() -> None:
     assert bodies.body(one) is None
 
 
-async def test_what_is_read_all_the_time_comes_from_the_drives_now_and_then(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(recent, "TURN_S", 0.01)
-    one, bodies = new_id(), Recent(1 << 20)
+async def test_what_is_read_all_the_time_comes_from_the_drives_now_and_then() -> None:
+    one, bodies = new_id(), Recent(1 << 20, ttl_s=0.02)
     bodies.keep(one, b"x")
 
     for _ in range(1000):
@@ -94,3 +90,14 @@ async def test_what_is_read_all_the_time_comes_from_the_drives_now_and_then(
 
     assert bodies.body(one) is None
     assert metrics.cache_size.value(("bodies",)) == 0
+
+
+@pytest.mark.parametrize(("max_bytes", "is_cached"), [(256 << 10, True), (255 << 10, False)])
+async def test_the_largest_cached_object_is_a_setting(space, max_bytes, is_cached):
+    space.store.recent, body = Recent(1 << 20, max_bytes), bytes(256 << 10)
+    await space.put("a", body)
+    await space.get("a")
+    reads = space.segments.reads
+
+    assert await space.get("a") == body
+    assert (space.segments.reads == reads) == is_cached

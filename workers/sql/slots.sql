@@ -122,6 +122,10 @@ BEGIN
             -- The status of a large store relies on a survey of the last 15 minutes.
             RETURN store_active_since(last - interval '5 min') AND EXISTS (SELECT FROM segment)
                 OR last < date_bin('10 min', now(), 'epoch') AND EXISTS (SELECT FROM segment OFFSET 2000);
+        WHEN 'check_recent' THEN
+            RETURN store_active_since(last - interval '1 min') AND (
+                EXISTS (SELECT FROM segment WHERE state = 'open')
+                OR EXISTS (SELECT FROM segment WHERE changed >= last - interval '1 min'));
         WHEN 'default_policy' THEN
             RETURN store_active_since(last)
                 OR EXISTS (SELECT FROM bucket WHERE follows_default AND policy_changed IS NOT NULL);

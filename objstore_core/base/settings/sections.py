@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings import values as text
 
 # A size no object reaches: `inline_from = never`.
@@ -248,6 +249,8 @@ class Caches:
     """Caches of one gateway worker."""
     identities: int = setting("10000", "Number of access keys and buckets to cache.", kind=text.positive)
     bodies: int = setting("128MiB", "Size of the in-memory cache of small objects; `0` disables it.", kind=text.size)
+    body_max_bytes: int = setting("64KiB", "Largest object in that cache, up to 256 KiB. One over 64 KiB is cached at its first read.", kind=text.size_within("1", "256KiB"))
+    body_ttl_s: float = setting("30", "Longest time that an object stays in that cache. It may leave after half of this, or when the cache is full.", kind=text.positive_number)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -269,6 +272,8 @@ class Jobs:
     trash_fraction: float = setting("0.05", "Maximum fraction of a drive used by trash.", kind=text.fraction)
     scrub_period_s: float = setting("2592000", "Time within which every shard is verified (30 days).", kind=text.positive_number)
     scrub_rate: int = setting("16MiB", "Bytes per second that a scrub reads from all drives together; raised as needed to keep the period.", kind=text.size_within("1KiB", "1024GiB"))
+    anti_entropy_interval_s: int = setting("86400", "Time between comparisons of all drives' file listings with the database.", kind=text.positive)
+    anti_entropy_batch: int = setting("50000", "Files of a drive that are compared in one step. Smaller batches need less memory and more queries.", kind=text.positive)
     move_rate: int = setting("128MiB", "Bytes per second that a rebalance, or the drain of one drive, moves at most.", kind=text.size_within("1KiB", "1024GiB"))
     upload_ttl_s: float = setting("86400", "Idle time after which a multipart upload is aborted, unless a lifecycle rule for incomplete uploads covers it.", kind=text.positive_number)
 
@@ -374,6 +379,12 @@ class Limits:
     header_bytes: int = setting("16KiB", "Maximum size of a request's header values.", kind=text.size_within("4KiB", "64KiB"))
     buckets: int = setting("1000", "Maximum number of buckets per tenant.", kind=text.positive)
     overload_latency_s: float = setting("2", "When most small requests take longer than this or time out, the busiest tenants get 503 SlowDown. 0 turns this adaptive limit off.")
+    overload_min_rate: int = setting("50", "Requests per second that the adaptive limit always leaves to a tenant, in each process.", kind=text.positive)
+    overload_max_rate: float = setting("0", "Most requests per second of a tenant, in each process, while the adaptive limit is in force. 0 sets no maximum.", kind=text.number)
+
+    def __post_init__(self) -> None:
+        if 0 < self.overload_max_rate < self.overload_min_rate:
+            raise ConfigurationError("limits.overload_max_rate must be 0, or at least limits.overload_min_rate.")
 
 
 @dataclass(frozen=True, kw_only=True)

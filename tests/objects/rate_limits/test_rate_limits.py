@@ -9,7 +9,14 @@ import pytest
 from objects.rate_limits.adaptive import MIN_RATE, AdaptiveLimit
 from objects.rate_limits.limiter import SCOPE_HEADER, RateLimiter
 from objects.rate_limits.token_buckets import SharedBuckets
-from objstore_core.base.errors import NoSuchKey, NotEnoughDrives, RateLimited, UnknownOutcome
+from objstore_core.base.config import Config
+from objstore_core.base.errors import (
+    ConfigurationError,
+    NoSuchKey,
+    NotEnoughDrives,
+    RateLimited,
+    UnknownOutcome,
+)
 from objstore_core.base.io import bridge
 from objstore_core.base.names import random_hex
 from objstore_core.base.observability import metrics
@@ -278,3 +285,13 @@ def test_each_field_of_a_graphql_request_counts(api, bucket, scope):
 
     assert set(codes) == {"SlowDown"}
     assert len(codes) < TRIES
+
+
+def test_the_adaptive_limit_stays_between_its_minimum_and_maximum():
+    limit = AdaptiveLimit(slow_s=2, min_rate=200, max_rate=400)
+
+    assert run_load(limit, 3, 1000, 5) == 400
+    assert run_load(limit, 10, 300, 5, start=103) == 200
+    assert run_load(limit, 5, 200, 0.01, start=113) == 400
+    with pytest.raises(ConfigurationError, match="at least"):
+        Config.from_env({"OBJSTORE_LIMITS_OVERLOAD_MAX_RATE": "10"})

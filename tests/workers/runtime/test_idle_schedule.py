@@ -57,6 +57,7 @@ def test_an_idle_store_has_no_work():
         ("collect", "UPDATE journal_state SET copied = now()"),
         ("collect", "UPDATE job_done SET cursor = to_jsonb(gen_random_uuid())"),
         ("compact", f"{SEGMENT.format('sealed')}; UPDATE journal_state SET copied = now()"),
+        ("check_recent", f"{SEGMENT.format('sealed')}; UPDATE journal_state SET copied = now()"),
         (
             "backup",
             "UPDATE backup_state SET destination = 'x', maintained = now(), degraded_files = 1",

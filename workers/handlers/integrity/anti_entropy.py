@@ -7,6 +7,7 @@ import logging
 from collections.abc import Iterator
 from typing import Any
 
+from objstore_core.base.config import config
 from objstore_core.base.errors import (
     StoreError,
 )
@@ -23,8 +24,6 @@ from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
 log = logging.getLogger(__name__)
-
-PAGE = 50_000
 
 # The shards of a drive within a range of its listing. The path is that of `ShardName.path`.
 _EXPECTED = f"""
@@ -58,8 +57,9 @@ def anti_entropy(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
 
 def _compare_page(drive: int, store: ShardStore, after: ShardName | None) -> ShardName | None:
     """Returns where to continue, or None at the end of the drive."""
-    listed = run(_list(store, after))
-    last = listed[-1] if len(listed) == PAGE else None
+    batch = config().jobs.anti_entropy_batch
+    listed = run(_list(store, after, batch))
+    last = listed[-1] if len(listed) == batch else None
     expected = statements.rows(
         _EXPECTED, drive=drive, first=after.path if after else "", last=last.path if last else "~"
     )
@@ -73,10 +73,10 @@ def _compare_page(drive: int, store: ShardStore, after: ShardName | None) -> Sha
     return last
 
 
-async def _list(store: ShardStore, after: ShardName | None) -> list[ShardName]:
+async def _list(store: ShardStore, after: ShardName | None, batch: int) -> list[ShardName]:
     names = []
     async for name in store.names(after):
         names.append(name)
-        if len(names) == PAGE:
+        if len(names) == batch:
             break
     return names

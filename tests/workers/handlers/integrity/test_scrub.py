@@ -6,18 +6,20 @@ from uuid import uuid4
 import pytest
 
 from objstore_core.base import config as configuration
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import ENCODE, SCRUB
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet
 from storage_nodes.erasure.signature import Signature
 from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums
+from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import checks, layouts
 from storage_nodes.models import SegmentCheck
 from tests.support.coded import coded
 from tests.support.drives import SealedPack, ask
 from tests.support.sparse import coded_packs
 from tests.support.work import Claim, perform
-from workers.handlers.integrity import anti_entropy, scrub
+from workers.handlers.integrity import anti_entropy, check_recent, scrub
 from workers.runtime import pacing
 
 pytestmark = pytest.mark.usefixtures("journaled")
@@ -118,7 +120,8 @@ def test_passes_pause_only_while_urgent_jobs_wait(drives):
 
 
 def test_anti_entropy_finds_missing_files_on_every_page(drives, monkeypatch):
-    monkeypatch.setattr(anti_entropy, "PAGE", 2)
+    settings = configuration.Config.from_env({"OBJSTORE_JOBS_ANTI_ENTROPY_BATCH": "2"})
+    monkeypatch.setattr(anti_entropy, "config", lambda: settings)
     rows = [layouts.segment(pack.id) for pack in coded_packs(drives, 7)]
     for index, row in enumerate(rows):
         del drives.everything[row.drives[index]].shards[coded(row).name(index)]
@@ -126,3 +129,32 @@ def test_anti_entropy_finds_missing_files_on_every_page(drives, monkeypatch):
     perform(anti_entropy.anti_entropy)
 
     assert [layouts.known_damage(row) for row in rows] == [{n: "missing"} for n in range(7)]
+
+
+def test_the_check_of_recent_writes_finds_missing_shards_of_new_segments_only(drives, monkeypatch):
+    monkeypatch.setattr(check_recent, "PAGE", 2)
+    rows = [layouts.segment(pack.id) for pack in coded_packs(drives, 5)]
+    for row in rows:
+        del drives.everything[row.drives[3]].shards[coded(row).name(3)]
+    statements.changed(
+        "UPDATE segment SET changed = now() - interval '1 day' WHERE id = %s", rows[0].id
+    )
+
+    first = next(check_recent.check_recent("", None, Claim()))
+    *_, last = check_recent.check_recent("", first.cursor, Claim())
+
+    assert (first.done, last.done) == (2, 2)
+    assert [layouts.known_damage(row) for row in rows] == [{}, *[{3: "missing"}] * 4]
+
+
+def test_an_open_pack_is_sealed_for_repair_only_if_it_lacks_a_copy(drives):
+    intact, damaged = (SealedPack(drives, [500], seed=seed) for seed in (1, 2))
+    statements.changed(
+        "UPDATE segment SET state = 'open', owner = 'a', lease_until = now() + interval '1 h'"
+    )
+    del drives.everything[damaged.drives[1]].shards[ShardName(damaged.id, 1, 1)]
+
+    perform(check_recent.check_recent)
+
+    assert layouts.segment(intact.id).state == "open"
+    assert layouts.known_damage(layouts.segment(damaged.id)) == {1: "missing"}
