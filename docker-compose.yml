@@ -189,7 +189,45 @@ services:
       OBJSTORE_METRICS_PEERS: *peers
     ports: ["127.0.0.1:${OBJSTORE_METRICS_PORT:-9091}:9091"]
 
+  # These two are off unless you run: docker compose --profile monitoring up
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    profiles: [monitoring]
+    restart: unless-stopped
+    configs:
+      - {source: prometheus, target: /etc/prometheus/prometheus.yml}
+      - {source: alerts, target: /etc/prometheus/objstore.rules.yml}
+    volumes:
+      - prometheus:/prometheus
+    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
+
+  grafana:
+    image: grafana/grafana:12.1.0
+    profiles: [monitoring]
+    restart: unless-stopped
+    depends_on: [prometheus]
+    environment:
+      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-admin}
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/objstore.json
+    configs:
+      - {source: grafana_datasource, target: /etc/grafana/provisioning/datasources/objstore.yml}
+      - {source: grafana_dashboards, target: /etc/grafana/provisioning/dashboards/objstore.yml}
+      - {source: dashboard, target: /etc/grafana/dashboards/objstore.json}
+    volumes:
+      - grafana:/var/lib/grafana
+    ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
+
 configs:
+  prometheus:
+    file: ./deploy/compose/prometheus.yml
+  alerts:
+    file: ./deploy/prometheus/objstore.rules.yml
+  grafana_datasource:
+    file: ./deploy/compose/grafana-datasource.yml
+  grafana_dashboards:
+    file: ./deploy/compose/grafana-dashboards.yml
+  dashboard:
+    file: ./deploy/grafana/objstore.json
   pg_hba:
     file: ./deploy/compose/pg_hba.conf
 
@@ -199,3 +237,5 @@ volumes:
   node-1:
   node-2:
   node-3:
+  prometheus:
+  grafana:

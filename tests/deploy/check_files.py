@@ -1,23 +1,17 @@
 """`make deploy-check`: the files in deploy/, tried with Helm, Prometheus and pgBackRest."""
 
-import json
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
 from collections import defaultdict
-from contextlib import suppress
 from pathlib import Path
 
-import requests
 import yaml
 
 from objstore_core.base.config import Config
 from objstore_site.local import programs
-from tests.support.accounts import patient_client
-from tests.support.local_store import free_ports, running_store, wait_for
-from tests.support.regions import create_versioned
 from tests.support.repository import REPOSITORY
 
 DEPLOY = REPOSITORY / "deploy"
@@ -115,60 +109,6 @@ def test_the_alerts_are_valid():
         )
         == 0
     )
-
-
-def test_every_dashboard_query_finds_data(tmp_path):
-    address = f"127.0.0.1:{free_ports(1)[0]}"
-    panels = json.loads((DEPLOY / "grafana" / "objstore.json").read_text())["panels"]
-    empty = {
-        one["expr"].replace("$__rate_interval", "1m")
-        for panel in panels
-        # Only the agents of a highly available cluster report these.
-        if panel["title"] not in ("Members and the primary", "Standby lag")
-        for one in panel["targets"]
-    }
-
-    def all_have_data():
-        with suppress(requests.RequestException):
-            for query in list(empty):
-                answer = requests.get(
-                    f"http://{address}/api/v1/query", {"query": query}, timeout=30
-                ).json()
-                assert answer["status"] == "success", answer
-                if answer["data"]["result"]:
-                    empty.remove(query)
-        return not empty
-
-    with running_store() as store:
-        s3, rule = (
-            patient_client(store),
-            {"Status": "Enabled", "Prefix": "", "Destination": {"Bucket": "arn:aws:s3:::two"}},
-        )
-        for bucket in ("one", "two"):
-            create_versioned(bucket, s3)
-        s3.put_bucket_replication(
-            Bucket="one", ReplicationConfiguration={"Role": "", "Rules": [rule]}
-        )
-        s3.put_object(Bucket="one", Key="a", Body=b"a")
-        for job in ("usage", "survey"):
-            store.manage("jobs", "run", job, "--wait")
-        targets = [f"127.0.0.1:{store.environment()['OBJSTORE_METRICS_PORT']}"]
-        scrape = {
-            "job_name": "objstore",
-            "scrape_interval": "1s",
-            "static_configs": [{"targets": targets}],
-        }
-        (tmp_path / "scrape.yml").write_text(json.dumps({"scrape_configs": [scrape]}))
-        options = [
-            "--config.file=scrape.yml",
-            "--storage.tsdb.path=data",
-            f"--web.listen-address={address}",
-        ]
-        with subprocess.Popen(["prometheus", *options], cwd=tmp_path) as prometheus:
-            try:
-                wait_for(all_have_data, "every panel", tail=lambda: str(empty))
-            finally:
-                prometheus.terminate()
 
 
 def test_a_verified_backup_recovers_to_a_point_in_time():

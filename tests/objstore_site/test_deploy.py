@@ -15,7 +15,7 @@ from tests.support.repository import REPOSITORY
 
 COMPOSE = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())
 UNITS = REPOSITORY / "deploy" / "systemd"
-OURS = [name for name in COMPOSE["services"] if name not in ("postgres", "redis")]
+OURS = [name for name, service in COMPOSE["services"].items() if service["image"] == "objstore"]
 
 
 @pytest.mark.parametrize("service", OURS)
@@ -49,6 +49,12 @@ def test_every_volume_is_declared() -> None:
     }
 
     assert used == set(COMPOSE["volumes"])
+
+
+def test_every_mounted_configuration_exists() -> None:
+    for service in COMPOSE["services"].values():
+        for mounted in service.get("configs", []):
+            assert (REPOSITORY / COMPOSE["configs"][mounted["source"]]["file"]).is_file()
 
 
 def test_the_units_the_readme_enables_start_every_role_and_the_journal_apart() -> None:
