@@ -134,14 +134,14 @@ cluster-test: venv ## As root: three hosts that are killed, cut off and wiped un
 	$(PYTHON) -m tests.hosts $(ARGS)
 
 deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
-	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_own_servers.py
+	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_dashboard.py tests/deploy/check_own_servers.py
 
 image-test: venv ## As root: build the Dockerfile's steps with debootstrap, and run the result under bubblewrap
 	$(PYTHON) -m tests.image.build
 	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py
 
 clients: $(VENV)/.installed-clients ## Test real clients, including rclone, restic and aws-sdk-js; CLIENTS=full: 5,000 files, 2 GiB
-	-@$(PYTHON) -m tests.clients.installed aws-sdk-js rclone restic
+	-@$(PYTHON) -m tests.clients.installed analytics aws-sdk-js rclone restic
 	CLIENTS=$(CLIENTS) $(PYTHON) -m pytest --timeout 900 -rs -m "not chaos" $(ARGS) tests/clients
 
 conformance: venv ## Run ceph/s3-tests against a temporary store: SUITE=<clone> [ARGS="-k copy"] [FORWARDED=1] [KIT=<another runner>]

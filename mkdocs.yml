@@ -65,6 +65,7 @@ nav:
       - minio-admin.md
   - Build applications:
       - clients.md
+      - analytics.md
       - rest-api.md
       - object-operations.md
       - events.md

@@ -41,13 +41,19 @@ def program(name: str) -> Path:
 
 def install_s3fs() -> None:
     """An environment of its own: aiobotocore wants another botocore than boto3 and awscli do."""
-    requirements = REPOSITORY / "requirements" / "clients-s3fs.txt"
-    if S3FS_PYTHON.exists() and _is_newer(HOME / "s3fs" / ".installed", requirements):
+    install_environment("s3fs")
+
+
+def install_environment(name: str) -> None:
+    """A virtual environment with the packages of requirements/clients-NAME.txt."""
+    requirements = REPOSITORY / "requirements" / f"clients-{name}.txt"
+    python = HOME / name / "bin" / "python"
+    if python.exists() and _is_newer(HOME / name / ".installed", requirements):
         return
-    venv.create(HOME / "s3fs", clear=True)
-    ours = (sys.executable, "-m", "pip", "--python", S3FS_PYTHON)
+    venv.create(HOME / name, clear=True)
+    ours = (sys.executable, "-m", "pip", "--python", python)
     _run(*ours, "install", "-q", "--prefer-binary", "-r", requirements)
-    (HOME / "s3fs" / ".installed").touch()
+    (HOME / name / ".installed").touch()
 
 
 def install_sdk() -> None:
@@ -77,8 +83,8 @@ def main(names: Sequence[str]) -> int:
 
 def _is_there(name: str) -> bool:
     try:
-        if name == "s3fs":
-            install_s3fs()
+        if name in ("s3fs", "analytics"):
+            install_environment(name)
         elif name == "aws-sdk-js":
             install_sdk()
         else:

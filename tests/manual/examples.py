@@ -35,6 +35,7 @@ HOW_TOS = sorted(
 )
 # The pages that need more than the shared store, and the tests that run them.
 OWN_TEST = {
+    "analytics.md": "tests/clients/test_analytics.py",
     "brokers.md": "tests/manual/test_shared_store.py",
     "cdn.md": "tests/objstore_features/cdn/test_edges.py",
     "company-logins.md": "tests/objstore_features/identity/test_ldap.py",

@@ -30,6 +30,7 @@ class Terminal:
 
     def __init__(self, directory, settings, home):
         self.directory = directory
+        self.python = sys.executable
         for name in ("bin", "srv", "media/usb", "mnt/disk1", "mnt/disk2", "mnt/disk3"):
             (directory / name).mkdir(parents=True)
         self.install("objstore", sys.executable, REPOSITORY / "manage.py")
@@ -110,7 +111,7 @@ class Terminal:
     def _attempt(self, example):
         script, saved = self._local(example.code), self.directory / "environment"
         if example.language == "python":
-            script = shlex.join([sys.executable, "-c", script])
+            script = shlex.join([self.python, "-c", script])
         script += f"\nenv -0 > {shlex.quote(str(saved))}"
         done = subprocess.run(
             ["bash", "-aeuo", "pipefail", "-c", script],
