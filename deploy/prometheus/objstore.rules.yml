@@ -65,6 +65,12 @@ groups:
         labels: {severity: info}
         annotations: {summary: "The {{ $labels.cache_type }} cache miss rate is above 20%."}
 
+      - alert: ObjstoreCertificateExpiring
+        expr: objstore_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The HTTPS certificate of {{ $labels.instance }} expires within 14 days, or has expired."}
+
       - alert: ObjstoreNodeDown
         expr: max(objstore_nodes{state="down"}) > 0
         for: 1m

@@ -21,6 +21,7 @@ from objstore_core.base.io.incoming import Receive
 from objstore_core.base.observability import metrics
 from objstore_core.base.observability.logs import set_up
 from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.base.tls import measure_expiry
 from objstore_core.tenants.keyring import keyring
 from objstore_features.events.listening import hub
 from objstore_features.namespace import membership
@@ -121,6 +122,7 @@ async def _write_metrics(settings: Config, gateway: Gateway) -> None:
 
 
 def _write(settings: Config) -> None:
+    measure_expiry()
     try:
         metrics.write(settings.home / "run" / "metrics", "gateway")
     except OSError as why:

@@ -36,10 +36,12 @@ class Probes:
 
     async def answer(self, call: Call) -> Reply:
         status, text = 200, b"OK"
+        headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store")]
         if call.raw_path == b"/ready":
             problems = await self._readiness.problems()
             status, text = (503, "; ".join(problems).encode()) if problems else (200, b"READY")
+            if warning := self._readiness.warning:
+                headers.append((b"x-objstore-warning", warning.encode()))
         elif self._minio is not None and call.raw_path in minio_routes.HEALTH:
             status, text = await self._minio.status(call), b""
-        headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store")]
         return Reply(status, headers, text)

@@ -15,6 +15,7 @@ from objstore_core.base.db.pools import MISC
 from objstore_core.base.io.incoming import Receive
 from objstore_core.base.observability import logs, metrics
 from objstore_core.base.observability.request_log import AccessLog
+from objstore_core.base.tls import measure_expiry
 from objstore_core.tenants.keyring import keyring
 from objstore_features.namespace import membership
 from objstore_features.namespace.front import Front
@@ -73,6 +74,7 @@ class Application:
             self._write_metrics()
 
     def _write_metrics(self) -> None:
+        measure_expiry()
         try:
             metrics.write(self._settings.home / "run" / "metrics", "swift")
         except OSError as error:

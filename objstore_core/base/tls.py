@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import logging
 import ssl
+from datetime import datetime
+from importlib import import_module
 from pathlib import Path
 from typing import NoReturn
+from weakref import WeakSet
 
 from objstore_core.base.config import Tls
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger("core.tls")
+
+_reloaders: WeakSet[_Reloader] = WeakSet()
 
 
 def server_context(settings: Tls) -> ssl.SSLContext | None:
@@ -25,7 +31,28 @@ def server_context(settings: Tls) -> ssl.SSLContext | None:
     reloader = _Reloader(settings.cert_file, settings.key_file or settings.cert_file)
     # OpenSSL also calls this for clients that send no server name.
     reloader.context.sni_callback = reloader.on_handshake
+    _reloaders.add(reloader)
     return reloader.context
+
+
+def expires_at(cert_file: Path) -> datetime | None:
+    """When the server's own certificate, the first in the file, expires. None if unreadable."""
+    x509 = import_module("cryptography.x509")  # A store without TLS saves its memory.
+    try:
+        certificate = x509.load_pem_x509_certificate(cert_file.read_bytes())
+    except (OSError, ValueError, x509.InvalidVersion) as error:
+        log.warning("Cannot read the expiry date of %s: %s", cert_file, error)
+        return None
+    expiry: datetime = certificate.not_valid_after_utc
+    return expiry
+
+
+def measure_expiry() -> None:
+    """Set the metric for the certificate that this process would give its next client."""
+    for reloader in _reloaders:
+        reloader.refresh()
+    if dates := [one.expires_at for one in _reloaders if one.expires_at]:
+        metrics.certificate_expiry.set(min(dates).timestamp())
 
 
 class _Reloader:
@@ -35,8 +62,13 @@ class _Reloader:
         self._files = cert_file, key_file
         self._loaded = self._reported = self._file_versions()
         self.context = _load(*self._files)
+        self.expires_at = expires_at(cert_file)
 
     def on_handshake(self, connection: ssl.SSLObject | ssl.SSLSocket, *_: object) -> None:
+        self.refresh()
+        connection.context = self.context
+
+    def refresh(self) -> None:
         versions = self._file_versions()
         if versions != self._loaded:
             try:
@@ -46,9 +78,9 @@ class _Reloader:
                     log.error("Keeping the previous TLS certificate. %s", error.message)
             else:
                 self._loaded = versions
+                self.expires_at = expires_at(self._files[0])
                 log.info("TLS certificate reloaded")
             self._reported = versions
-        connection.context = self.context
 
     def _file_versions(self) -> list[tuple[int, int, int]] | None:
         try:

@@ -22,7 +22,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import StoreError
 from objstore_core.base.io import bridge, descriptors
 from objstore_core.base.observability import metrics
-from objstore_core.base.tls import server_context
+from objstore_core.base.tls import measure_expiry, server_context
 from objstore_site.processes import listeners
 
 log = logging.getLogger(__name__)
@@ -127,6 +127,7 @@ async def _serve(
     serving = asyncio.create_task(server.serve(sockets))
     while not serving.done():
         await asyncio.wait([serving], timeout=config.metrics.write_every_s)
+        measure_expiry()
         try:
             metrics.write(config.home / "run" / "metrics", "console")
         except OSError as error:

@@ -19,7 +19,14 @@ from objstore_core.django_helpers import statements
 from objstore_core.kms import control
 from objstore_core.kms.models import KmsKey
 from objstore_core.tenants.keyring import keyring
-from objstore_site.hosts import database_disk, redundancy, service, shared_settings, sharing
+from objstore_site.hosts import (
+    certificate,
+    database_disk,
+    redundancy,
+    service,
+    shared_settings,
+    sharing,
+)
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
@@ -192,6 +199,7 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "database disk": (database_disk.check, "Run `objstore status`."),
     "redis": (_redis, "Start Redis, or correct REDIS_URL."),
     "keys": (_keys, _COPY_KEYS),
+    "certificate": (certificate.check, certificate.RENEW),
     "kms": (_kms, _REACH_PROVIDER),
     "clock": (_clock, _SYNC_CLOCKS),
     "nodes": (_nodes, _COPY_KEYS),

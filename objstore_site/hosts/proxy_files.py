@@ -74,7 +74,7 @@ def nginx(balancer: Balancer) -> str:
     listen += " ipv6only=off" if balancer.address == "::" else ""
     address, swift = bracketed(balancer.address), ""
     if balancer.swift_port is not None:
-        upstream = _nginx_upstream("swift", [backend.swift for backend in backends])
+        upstream = _nginx_data_upstreams("swift", [backend.swift for backend in backends])
         server = _nginx_data_server("swift", f"{address}:{balancer.swift_port}{listen}", scheme)
         swift = f"\n{upstream}\n\n{server}\n"
     return f"""{_HEADING}
@@ -90,8 +90,12 @@ http {{
     # No more tries than hosts, so that a client gets the last host's own 503 and not a 502.
     proxy_next_upstream_tries {min(3, len(backends))};
 {_nginx_tls(balancer)}
-    # A rate limit's 503 can take every host out of rotation. The backups keep serving then.
-{_nginx_upstream("s3", [backend.s3 for backend in backends])}
+    map $request_method$content_length$http_transfer_encoding $is_repeatable {{
+        ~^(GET|HEAD|DELETE|PUT0)0?$ 1;
+    }}
+
+    # During a failover no host is ready. The backups keep serving then.
+{_nginx_data_upstreams("s3", [backend.s3 for backend in backends])}
 
 {_nginx_upstream("console", [backend.console for backend in backends])}
 
@@ -113,8 +117,25 @@ def _nginx_data_server(service: str, listen: str, scheme: str) -> str:
     server {{
         listen {listen};
 
+        # A 503 may be a rate limit's, so only one from /ready takes a host out of rotation.
         location / {{
             proxy_pass {scheme}://objstore_{service};
+            proxy_next_upstream error timeout;
+            proxy_intercept_errors on;
+            set $skips_check $is_repeatable;
+            if ($is_repeatable) {{
+                error_page 503 = @repeat;
+            }}
+            mirror ready;
+            mirror_request_body off;
+        }}
+
+        # After a 503, try other hosts, and ask up to three whether they are ready.
+        location @repeat {{
+            proxy_pass {scheme}://objstore_{service}_repeat;
+            set $skips_check "";
+            mirror ready;
+            mirror ready;
             mirror ready;
             mirror_request_body off;
         }}
@@ -125,12 +146,11 @@ def _nginx_data_server(service: str, listen: str, scheme: str) -> str:
 
 def _nginx_ready_check(service: str, scheme: str) -> str:
     return f"""\
-        # nginx counts a 503 only if it can repeat the request, and a streamed body cannot be
-        # repeated. So each write also asks one host for /ready. Without a leading slash, this
-        # location hides no object.
+        # A streamed body cannot be repeated, so each upload also asks one host for /ready.
+        # Without a leading slash, this location hides no object.
         location = ready {{
             internal;
-            if ($request_method ~ ^(GET|HEAD)$) {{
+            if ($skips_check) {{
                 return 204;
             }}
             set $args "";
@@ -144,6 +164,11 @@ def _nginx_ready_check(service: str, scheme: str) -> str:
             proxy_read_timeout 2s;
             proxy_next_upstream error timeout http_503 non_idempotent;
         }}"""
+
+
+def _nginx_data_upstreams(service: str, places: list[str]) -> str:
+    """Repeated requests have their own group, so that their 503s affect no other request."""
+    return "\n\n".join(_nginx_upstream(name, places) for name in (service, f"{service}_repeat"))
 
 
 def _nginx_upstream(service: str, places: list[str]) -> str:

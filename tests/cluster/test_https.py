@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import socket
 import ssl
@@ -12,8 +13,9 @@ import boto3
 import pytest
 import requests
 
+from objstore_core.base.tls import expires_at
 from tests.support.certificates import write_certificate
-from tests.support.local_store import SMALL, LocalStore
+from tests.support.local_store import SMALL, LocalStore, wait_for
 
 pytestmark = pytest.mark.cluster
 
@@ -135,3 +137,13 @@ def test_only_valid_certificates_replace_the_current_one(store, tmp_path, versio
                 assert connection.version() == version.name.replace("_", ".")
         earlier.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n")
         assert earlier.recv(100).startswith(b"HTTP/1.1 200")
+
+
+def test_the_expiry_metric_follows_a_renewal(store):
+    write_certificate(store.pem, days=40)
+
+    def measured():
+        text = requests.get(f"http://127.0.0.1:{store.metrics_port}/metrics", timeout=60).text
+        return [float(one) for one in re.findall(r"(?m)^objstore_tls_certificate\w+ (.*)", text)]
+
+    wait_for(lambda: measured() == [expires_at(store.pem).timestamp()], "the new date")

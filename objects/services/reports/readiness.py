@@ -1,7 +1,8 @@
 """What the load balancer asks: does this process answer, and could it serve?
 
-`/health` says only that the process runs. `/ready` checks the database, the master key, Redis and
-the drives; its answer is remembered for a second, so asking often costs nothing.
+`/health` says only that the process runs. `/ready` checks the database, the master key and the
+drives; its answer is remembered for a second, so asking often costs nothing. Requests work without
+Redis, so its loss is only a warning.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ _REMEMBER_S = 1.0
 # Until the first good answer, which a starting store waits for.
 _REMEMBER_AT_START_S = 0.1
 _ANSWER_WITHIN_S = 5.0
+# Well within a load balancer's timeout. A slower ping counts for a later answer.
+_REDIS_WAIT_S = 0.25
 
 
 class Readiness:
@@ -43,6 +46,8 @@ class Readiness:
         self._asked_at = float("-inf")
         self._remember_s = min(_REMEMBER_S, _REMEMBER_AT_START_S)
         self._lock = asyncio.Lock()
+        self._ping: asyncio.Task[None] | None = None
+        self.warning = ""
         self.is_being_replaced = False
 
     async def problems(self) -> list[str]:
@@ -53,14 +58,19 @@ class Readiness:
             return [namespace.ISOLATED]
         async with self._lock:
             if monotonic() - self._asked_at >= self._remember_s:
-                found = await asyncio.gather(self.storage_problem(), self._delivery())
-                self._problems = [one for one in found if one]
+                if self._ping is None or self._ping.done():
+                    self._ping = asyncio.create_task(self._check_redis())
+                    await asyncio.wait([self._ping], timeout=_REDIS_WAIT_S)
+                problem = await self.storage_problem()
+                self._problems = [problem] if problem else []
                 self._asked_at = monotonic()
                 if not self._problems:
                     self._remember_s = _REMEMBER_S
         return self._problems
 
     async def close(self) -> None:
+        if self._ping is not None:
+            self._ping.cancel()
         if self._redis is not None:
             with contextlib.suppress(RedisError, OSError):
                 await self._redis.aclose()
@@ -84,12 +94,13 @@ class Readiness:
             return f"{counted(reachable, 'drive')} reachable from this gateway, {needed} needed"
         return ""
 
-    async def _delivery(self) -> str:
+    async def _check_redis(self) -> None:
         if self._redis is None:
-            return ""
+            return
         try:
             async with asyncio.timeout(self._answer_within_s):
                 await self._redis.ping()
         except (RedisError, OSError, TimeoutError):
-            return "Redis is unreachable"
-        return ""
+            self.warning = "Redis is unreachable"
+        else:
+            self.warning = ""

@@ -54,10 +54,16 @@ class Metric:
     Prometheus takes a series that begins at 1 for one that never rose.
     """
 
-    __slots__ = ("doc", "kind", "known", "labels", "name", "values")
+    __slots__ = ("doc", "kind", "known", "labels", "lowest", "name", "values")
 
     def __init__(
-        self, name: str, kind: str, doc: str, *labels: str, known: tuple[str, ...] = ()
+        self,
+        name: str,
+        kind: str,
+        doc: str,
+        *labels: str,
+        known: tuple[str, ...] = (),
+        lowest: bool = False,
     ) -> None:
         assert name not in table, name
         assert not known or len(labels) == 1, name
@@ -65,6 +71,8 @@ class Metric:
         self.kind = kind
         self.doc = doc
         self.labels = labels
+        # The lowest value of any process counts, instead of the latest.
+        self.lowest = lowest
         self.known: list[Labels] = [(value,) for value in known] if labels else [()]
         self.values: dict[Labels, Any] = {}
         table[name] = self
@@ -125,6 +133,7 @@ upload_bytes = Metric("s3_upload_bytes_total", COUNTER, "Bytes of request bodies
 download_bytes = Metric("s3_download_bytes_total", COUNTER, "Bytes of response bodies.")
 auth_success = Metric("s3_auth_success_total", COUNTER, "Requests authenticated.")
 auth_failure = Metric("s3_auth_failure_total", COUNTER, "Requests whose authentication failed.")
+certificate_expiry = Metric("objstore_tls_certificate_expiry_timestamp_seconds", STATE, "Unix time at which the first of the HTTPS certificates in use expires.", lowest=True)
 cache_hits = Metric("s3_cache_hits_total", COUNTER, "Cache hits.", "cache_type", known=CACHES)
 cache_misses = Metric("s3_cache_misses_total", COUNTER, "Cache misses, including stale entries.", "cache_type", known=CACHES)
 cache_size = Metric("s3_cache_size_bytes", GAUGE, "Approximate cache size in bytes.", "cache_type")
@@ -388,14 +397,16 @@ def _merge(sums: Numbers, more: dict[str, list[Any]]) -> None:
         metric = table.get(name)
         if metric is None:
             continue
-        if metric.kind == STATE:
+        if metric.kind == STATE and not metric.lowest:
             sums.pop(name, None)
         into = sums.setdefault(name, {})
         for labels, value in rows:
             key = tuple(labels)
             if len(key) != len(metric.labels):
                 continue
-            if metric.kind != HISTOGRAM:
+            if metric.lowest:
+                into[key] = min(into.get(key, value), value)
+            elif metric.kind != HISTOGRAM:
                 into[key] = into.get(key, 0) + value
             elif len(value) == len(BOUNDS) + 2:
                 old = into.get(key) or [0] * len(value)

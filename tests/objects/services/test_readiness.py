@@ -10,6 +10,7 @@ import pytest
 from objects.services.reports.readiness import Readiness
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import Lanes
+from tests.support.local_store import wait_for
 
 PATIENCE_S = 120.0
 NOWHERE = "redis://127.0.0.1:1/0"
@@ -38,10 +39,12 @@ async def test_too_few_drives_are_named(store: Store, redis_url: str) -> None:
     await readiness.close()
 
 
-async def test_redis_that_does_not_answer_is_named(store: Store) -> None:
+async def test_redis_that_does_not_answer_is_only_a_warning(store: Store) -> None:
     readiness = Readiness(store, NOWHERE, answer_within_s=PATIENCE_S)
 
-    assert "Redis is unreachable" in await readiness.problems()
+    assert await readiness.problems() == ["0 drives active, 2 needed"]
+    await asyncio.to_thread(wait_for, lambda: readiness.warning, "the warning")
+    assert readiness.warning == "Redis is unreachable"
     await readiness.close()
 
 

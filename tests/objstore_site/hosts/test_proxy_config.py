@@ -31,7 +31,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.path != "/ready":
             host.requests.append((self.requestline, self.headers))
         body = self.rfile.read(size)
-        is_limited = self.path == "/limited"
+        is_limited = self.path.startswith("/limited") and host.is_limiting
         status = 503 if is_limited or not host.is_ready else 200
         body = b"SlowDown" if status == 503 else body or b"%d" % host.server_port
         with suppress(OSError):
@@ -40,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(body)
 
-    do_GET = do_PUT = answer
+    do_GET = do_PUT = do_DELETE = answer
 
     def log_message(self, *arguments):
         pass
@@ -51,6 +51,7 @@ class MockHost(ThreadingHTTPServer):
         self.address_family = AF_INET6 if ":" in address else AF_INET
         super().__init__((address, 0), Handler)
         self.is_ready, self.requests = True, []
+        self.is_limiting = True
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(certificate)
@@ -242,6 +243,16 @@ def test_a_rate_limit_reaches_its_client_and_stops_nobody_else(start, count):
     for _ in range(10):
         assert front.ask(path="/limited") == (503, b"SlowDown")
         assert front.ask()[0] == 200
+
+
+def test_a_host_that_throttles_stays_in_the_rotation(start):
+    front, path = start(), "/limited//a/../%2Fx%20+y?z=%2f"
+    front.hosts[0].is_limiting = False
+    for _ in range(6):
+        front.ask("DELETE", path)
+
+    assert {line for line, _ in front.requests} == {f"DELETE {path} HTTP/1.1"}
+    assert len({front.ask() for _ in range(20)}) == len(front.hosts)
 
 
 def test_the_console_stays_reachable_while_no_host_is_ready(start, tmp_path):
