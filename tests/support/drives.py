@@ -22,7 +22,7 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.verify import shard
 from storage_nodes.stores.base import ShardStore
-from storage_nodes.stores.memory import MemoryShardStore
+from tests.support.memory_store import MemoryShardStore
 from tests.support.packed import packed, random_payloads
 from tests.support.segments import MemoryDrive
 from tests.support.shard_stores import Attend, AttendedStore

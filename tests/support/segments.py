@@ -17,8 +17,8 @@ from storage_nodes.located import Located, Stored
 from storage_nodes.segment_rows import Whereabouts
 from storage_nodes.segments import Segments
 from storage_nodes.stores.base import Buffer, Purpose, ShardReader
-from storage_nodes.stores.memory import MemoryShardFile, MemoryShardStore
 from storage_nodes.write.pack import Later
+from tests.support.memory_store import MemoryShardFile, MemoryShardStore
 
 
 @dataclass(frozen=True)

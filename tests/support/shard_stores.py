@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStore
-from storage_nodes.stores.memory import MemoryShardFile, MemoryShardReader, MemoryShardStore
+from tests.support.memory_store import MemoryShardFile, MemoryShardReader, MemoryShardStore
 
 BLOCK = bytes(range(256)) * 16
 

@@ -7,7 +7,7 @@ import pytest
 
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
-from storage_nodes.stores.memory import MemoryShardStore
+from tests.support.memory_store import MemoryShardStore
 from tests.support.nodes import RunningNode, running_node
 
 

@@ -9,7 +9,7 @@ from storage_nodes.formats.shard_name import FileName, JournalName
 from storage_nodes.journal import files as journal_files
 from storage_nodes.journal.files import SYNC_EVERY, Writing, new_attempt
 from storage_nodes.journal.format import Encoder, JournalHeader, Place
-from storage_nodes.stores.memory import MemoryShardStore
+from tests.support.memory_store import MemoryShardStore
 from tests.support.shard_stores import AttendedStore
 
 PIECE = 4 << 20

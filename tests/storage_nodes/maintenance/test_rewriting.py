@@ -19,7 +19,7 @@ from storage_nodes.maintenance import copies, encoder, rebuild
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.gather import Gathering, gathered_size
 from storage_nodes.policy import policy
-from storage_nodes.stores.memory import MemoryShardStore
+from tests.support.memory_store import MemoryShardStore
 from tests.support.packed import packed, random_payloads
 
 CLUSTER = UUID(int=7)

@@ -17,8 +17,8 @@ from storage_nodes.maintenance import encoder
 from storage_nodes.maintenance.verify import coded
 from storage_nodes.maintenance.verify.findings import Finding, Throttle
 from storage_nodes.policy import policy
-from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.drives import CLUSTER
+from tests.support.memory_store import MemoryShardStore
 from tests.support.shard_stores import AttendedStore
 from tests.support.verifying import flip, shorter
 

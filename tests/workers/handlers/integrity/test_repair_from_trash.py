@@ -13,9 +13,9 @@ from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild, returning
-from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.coded import coded, payload_of
 from tests.support.drives import MemoryStorage, SealedPack, ask, big
+from tests.support.memory_store import MemoryShardStore
 from tests.support.nodes import RunningNode, running_node
 from tests.support.shard_stores import content, publish
 from tests.support.verifying import Stock

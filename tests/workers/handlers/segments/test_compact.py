@@ -22,9 +22,9 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import encoder, layouts
 from storage_nodes.maintenance.gather import Moved
 from storage_nodes.policy import policy
-from storage_nodes.stores.memory import MemoryShardStore
 from tests.support.coded import coded, content, payload_of
 from tests.support.drives import CLUSTER, MemoryStorage, SealedPack, ask, forget, located
+from tests.support.memory_store import MemoryShardStore
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform, rounds_of
 from workers.handlers.segments import collect, compact
