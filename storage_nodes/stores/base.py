@@ -1,7 +1,7 @@
 """What every shard store promises: one drive, seen from a client.
 
 Here: the protocol, its values and its errors' meaning. Not here: how bytes get to the drive
-(`memory`, `http`, `local`), what a shard file contains (`shard_file`), which drive to use
+(`http`, `local`), what a shard file contains (`shard_file`), which drive to use
 (`placement`). One conformance suite runs over all implementations.
 
 Errors, the same from every implementation:

@@ -51,4 +51,6 @@ def _locked_device(user_id: UUID | str, serial: str) -> SecondFactor | None:
     if user.is_root:
         is_usable |= Q(user__is_superuser=True) | Q(user__account__role=Role.OPERATOR)
     found = SecondFactor.objects.filter(is_usable, user__username=serial, user__is_active=True)
-    return found.exclude(user__account__user__suspended=True).select_for_update(of=["self"]).first()
+    found = found.exclude(user__account__user__suspended=True)
+    device: SecondFactor | None = found.select_for_update(of=["self"]).first()
+    return device

@@ -81,10 +81,10 @@ def loss_rates(
     by_disks = sum(distinct(n, fatal[n]) * overlap_rate(n, repair_s, stated) for n in fatal)
     by_sectors = exposed_tb.pop(0, 0) * stated.bad_sectors
     for size, terabytes in exposed_tb.items():
-        count = distinct(size, critical[size])
+        sets = distinct(size, critical[size])
         # On average, the last scrub of a sector was half a period ago.
-        unreadable = terabytes / count * stated.bad_sectors * scrub_s / 2 / YEAR_S
-        by_sectors += count * overlap_rate(size, repair_s, stated) * -math.expm1(-unreadable)
+        unreadable = terabytes / sets * stated.bad_sectors * scrub_s / 2 / YEAR_S
+        by_sectors += sets * overlap_rate(size, repair_s, stated) * -math.expm1(-unreadable)
     return Rates(by_disks, by_sectors)
 
 
