@@ -5,7 +5,7 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
 ALIASES := $(VENV)/.installed-aliases
-MKDOCS := $(VENV)/docs/bin/python -m mkdocs
+ZENSICAL := $(VENV)/docs/bin/python -m zensical
 FIND_PYTHON = bash requirements/interpreter.sh
 # Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.
 COMPILE = $(PYTHON) -m compileall -q $(dir $(wildcard */__init__.py))
@@ -113,16 +113,18 @@ types: venv-dev ## Run strict mypy on the source, except for the older modules t
 	$(VENV)/bin/mypy
 
 $(VENV)/docs/.installed: $(STAMP) requirements/docs.txt
-	@echo "Installing MkDocs into $(VENV)/docs"
+	@echo "Installing Zensical into $(VENV)/docs"
 	@$(PYTHON) -m venv --clear --without-pip $(VENV)/docs
 	@$(PYTHON) -m pip --python $(VENV)/docs/bin/python install --quiet --disable-pip-version-check --prefer-binary -r requirements/docs.txt
 	@touch $@
 
 docs: $(VENV)/docs/.installed ## Build the manual into build/docs; a broken link or anchor fails the build
-	$(MKDOCS) build --strict
+	$(PYTHON) docs/theme/stage.py
+	$(ZENSICAL) build --clean --strict
 
 docs-serve: $(VENV)/docs/.installed ## Serve the manual at http://127.0.0.1:8000
-	$(MKDOCS) serve $(ARGS)
+	$(PYTHON) docs/theme/stage.py
+	$(ZENSICAL) serve $(ARGS)
 
 bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory, sustained writes and listings
 	$(PYTHON) -m benchmarks $(ARGS)
@@ -166,5 +168,5 @@ lock: ## Resolve requirements/*.in afresh and pin the result
 	@bash requirements/lock.sh "$$($(FIND_PYTHON))"
 
 clean: ## Remove caches and .venv (never the store's data)
-	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
+	rm -rf $(VENV) build dist .cache *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 	find . -name __pycache__ -not -path './var/*' -prune -exec rm -rf {} +

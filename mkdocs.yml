@@ -1,22 +1,10 @@
 site_name: objstore
 site_description: A self-hosted, distributed, S3-compatible object store
 site_dir: build/docs
-strict: true
-validation:
-  omitted_files: warn
-  absolute_links: warn
-  unrecognized_links: warn
-  anchors: warn
-hooks: [docs/theme/hooks.py]
-exclude_docs: |
-  *.py
-  __pycache__/
-not_in_nav: |
-  /adr/0*.md
-  /repository/
+docs_dir: build/manual  # Written by docs/theme/stage.py.
 
 theme:
-  name: material
+  variant: classic
   font: false  # The site loads nothing from other hosts.
   icon: {logo: material/database}
   features: [content.code.copy, navigation.footer, search.highlight]
@@ -44,6 +32,7 @@ nav:
   - concepts.md
   - dashboard.md
   - Comparison: comparison.md
+  - non-goals.md
   - Set up:
       - sizing.md
       - durability.md
@@ -106,6 +95,7 @@ nav:
       - how-to/backups.md
       - how-to/recovery.md
       - how-to/failover.md
+      - upgrading.md
       - troubleshooting.md
   - Reference:
       - commands.md
