@@ -16,6 +16,7 @@ REFERENCE = {
     "dashboard.md",
     "idle.md",
     "index.md",
+    "non-goals.md",
     "outbound.md",
     "performance.md",
     "s3-compatibility.md",
@@ -24,6 +25,7 @@ REFERENCE = {
     "sizing.md",
     "testing.md",
     "troubleshooting.md",
+    "upgrading.md",
 }
 HOW_TOS = sorted(
     {
