@@ -6,9 +6,14 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from buckets import control
+from buckets.configuration.audit import BucketAudit
+from buckets.configuration.iceberg import IcebergCatalog
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.models import AccessLevel
 from objstore_core.base import clock
 from objstore_core.base.config import override
+from objstore_core.base.errors import OperationAborted
 from objstore_core.base.names import new_id
 from objstore_core.base.version import FEATURES
 from storage_nodes.models import Drive, GroupReservation, Node, Zone
@@ -40,6 +45,8 @@ def host(site, tmp_path):
         Drive.objects.create(id=1000, node=node, uuid=node.id, path="/drive", group="fast")
         yield server
         server.shutdown()
+        for row in (Drive.objects.get(node=node), node, node.zone):
+            row.delete()
 
 
 def test_an_earlier_release_blocks_levels_and_reservations_and_a_lost_host_does_not(
@@ -60,3 +67,18 @@ def test_an_earlier_release_blocks_levels_and_reservations_and_a_lost_host_does_
     host.shutdown()
     host.server_close()
     switch_on(200)
+
+
+@pytest.mark.parametrize(
+    "document", [BucketAudit(event_target="any"), IcebergCatalog(), MfaDelete(1)]
+)
+def test_an_earlier_release_blocks_the_settings_that_it_would_ignore(host, api, document):
+    bucket = control.create(api.tenant.id, new_id().hex, region="", object_lock=True)
+    host.answer["features"] = [one for one in FEATURES if one != document.KIND]
+    with pytest.raises(OperationAborted, match="Upgrade rack-2 first"):
+        control.configure(bucket.id, document)
+    assert document.KIND not in control.get(bucket.name).documents
+
+    host.answer["features"] = FEATURES
+    control.configure(bucket.id, document)
+    assert document.KIND in control.get(bucket.name).documents
