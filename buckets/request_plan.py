@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from buckets.configuration.access import BucketPolicy
 from buckets.configuration.audit import BucketAudit
@@ -32,8 +33,9 @@ class RequestPlan:
     has_lifecycle: bool = True
     is_warehouse: bool = False
     has_mfa_delete: bool = False
-    audits_reads: bool = False
-    audits_denials: bool = False
+    # The buckets whose trails record these: itself, and the one whose segment container it is.
+    audits_reads: tuple[UUID, ...] = ()
+    audits_denials: tuple[UUID, ...] = ()
 
     @classmethod
     def of(cls, bucket: BucketView) -> RequestPlan:
@@ -43,11 +45,14 @@ class RequestPlan:
             documents = {**bucket.manifest_bucket.documents, **documents}
         is_local = standard is not None and not standard.is_remote
         is_warehouse = IcebergCatalog.KIND in bucket.documents
-        stored = bucket.documents.get(BucketAudit.KIND)
-        audit = BucketAudit.loads(stored, bucket.name) if stored else None
+        audits = [
+            (one, BucketAudit.loads(one.documents[BucketAudit.KIND], one.name))
+            for one in (bucket, bucket.manifest_bucket)
+            if one is not None and BucketAudit.KIND in one.documents
+        ]
         return cls(
-            audits_reads=audit is not None and audit.reads,
-            audits_denials=audit is not None and audit.denials,
+            audits_reads=tuple(one.id for one, audit in audits if audit.reads),
+            audits_denials=tuple(one.id for one, audit in audits if audit.denials),
             is_warehouse=is_warehouse,
             has_mfa_delete=MfaDelete.KIND in documents,
             restricts_root=MfaDelete.KIND in documents

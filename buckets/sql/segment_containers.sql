@@ -35,7 +35,7 @@ BEGIN
         SELECT json_build_object(
             'id', b.id, 'name', b.name, 'has_own_quota', coalesce(b.quota_bytes, b.quota_objects) IS NOT NULL,
             'documents', (SELECT json_object_agg(d.kind, d.body) FROM bucket_document d WHERE d.bucket_id = b.id
-                             AND d.kind IN ('encryption', 'mfa_delete', 'policy', 'public_access', 'tagging')))
+                             AND d.kind IN ('audit', 'encryption', 'mfa_delete', 'policy', 'public_access', 'tagging')))
         FROM bucket b WHERE b.id = the_id);
 END
 $$;

@@ -91,5 +91,9 @@ async def _add(
         "address": context.source_address,
         "origin": context.origin,
     }
-    backlog = Backlog(bucket.id, bucket.documents[BucketAudit.KIND], share)
-    await store.audit_records.add(backlog, json.dumps(body))
+    wanted = bucket.plan.audits_reads if fields["type"] == "read" else bucket.plan.audits_denials
+    for one in (bucket, bucket.manifest_bucket):
+        if one is not None and one.id in wanted:
+            named = body if one is bucket else {**body, "segment_bucket": bucket.name}
+            backlog = Backlog(one.id, one.documents[BucketAudit.KIND], share)
+            await store.audit_records.add(backlog, json.dumps(named))

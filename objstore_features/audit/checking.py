@@ -21,7 +21,8 @@ class Scan:
     # The last file that was read.
     after: str = ""
     records: int = 0
-    # For each chain, the `number`, `hash` and `time` of its last record, and its `start` detail.
+    # For each chain, the `number`, `hash` and `time` of its last record, its `start` detail, and
+    # `has_head` once the record of `heads` was read.
     chains: dict[str, dict[str, Any]] = field(default_factory=dict)
     problems: list[str] = field(default_factory=list)
 
@@ -57,6 +58,8 @@ class Scan:
             self.report(f"{where} does not follow the record before it.")
         if (head := self.heads.get(chain)) and head[0] == number and head[1] != digest:
             self.report(f"Chain {chain} was rewritten: record {number} has another hash.")
+        if head == [number, digest]:
+            last["has_head"] = True
         if number == 1 and isinstance(record.get("detail"), dict):
             last["start"] = record["detail"]
         last.update(number=number, hash=digest, time=record["time"])

@@ -36,6 +36,8 @@ def verify(
     """Read the files from each target bucket, or else from a `directory` with copies of them."""
     result, has_checked = Verification(), False
     for trail in trails:
+        if trail.last_error:
+            result.unchecked.append(f"Records wait for {trail.destination}: {trail.last_error}")
         if directory is None and trail.settings.event_target:
             result.unchecked.append(f"The event target {trail.destination} cannot be read back.")
             continue
@@ -79,9 +81,14 @@ def _compare_ends(trail: Trail, scan: Scan) -> list[str]:
     # Read again, because delivery goes on during a scan.
     known = {one.id.hex: one for one in trail.chain_set.defer("unsent")}
     for name, (delivered, _) in scan.heads.items():
-        found = scan.chains.get(name, {}).get("number", 0)
-        if found < delivered and known[name].extended.isoformat() >= scan.since:
+        if not delivered or known[name].extended.isoformat() < scan.since:
+            continue
+        last = scan.chains.get(name, {})
+        if (found := last.get("number", 0)) < delivered:
             scan.report(f"Chain {name} is cut off after {found} of {delivered} records.")
+        elif not last.get("has_head"):
+            # Only that hash vouches for the records' times, which excuse gaps before `since`.
+            scan.report(f"Chain {name} lacks record {delivered} as it was delivered.")
     own, remarks = chaining.own_cell(), []
     cells = [name for (name,) in statements.rows("SELECT name FROM namespace_cell") if name != own]
     for name, last in scan.chains.items():

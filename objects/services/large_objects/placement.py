@@ -1,13 +1,15 @@
 """Where the segments of a manifest may be, so that what its bucket demands holds for their bytes.
 
-A bucket's quota and denials bind only the bucket itself and its segment containers.
+A bucket's quota, denials, MFA Delete and audit trail bind only itself and its segment containers.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
+from buckets.configuration.audit import BucketAudit
 from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.manifest_bucket import ManifestBucket
 from buckets.values import BucketView
 from objects.metadata.found import Question
@@ -38,7 +40,7 @@ def has_demands(bucket: BucketView) -> bool:
 
 
 async def check(store: Store, bucket: BucketView, containers: Iterable[str]) -> None:
-    """Refuse a manifest in `bucket` whose segments would escape its quota, policy or encryption."""
+    """Refuse a manifest in `bucket` whose segments would escape one of its demands."""
     if not has_demands(bucket):
         return
     for container in sorted(set(containers)):
@@ -61,6 +63,10 @@ def _binding(bucket: BucketView) -> list[tuple[BucketView | ManifestBucket, str]
             continue
         if one.has_own_quota:
             found.append((one, "quota"))
+        elif MfaDelete.KIND in one.documents:
+            found.append((one, "MFA Delete"))
+        elif BucketAudit.KIND in one.documents:
+            found.append((one, "audit trail"))
         elif (policy := one.configuration.policy) and any(
             not statement.decision.allowed
             for action in _DATA_ACTIONS

@@ -91,15 +91,22 @@ DECLARE
     share float8;
 BEGIN
     FOR it IN
-        SELECT DISTINCT coalesce(bucket_id, CASE
-            WHEN body ->> 'table' = 'bucket' THEN body #>> '{row,id}' ELSE body #>> '{row,bucket_id}' END::uuid) AS id
-          FROM added WHERE bucket_id IS NOT NULL OR kind = 'configuration' AND body ->> 'table' IN (
-            'bucket', 'bucket_document', 'inventory_report', 'cdn_attachment', 'temp_url_key') ORDER BY 1
+        WITH changed AS (
+            SELECT DISTINCT coalesce(bucket_id, CASE WHEN body ->> 'table' = 'bucket'
+                THEN body #>> '{row,id}' ELSE body #>> '{row,bucket_id}' END::uuid) AS id
+              FROM added WHERE bucket_id IS NOT NULL OR kind = 'configuration' AND body ->> 'table' IN (
+                'bucket', 'bucket_document', 'inventory_report', 'cdn_attachment', 'temp_url_key'))
+        SELECT id, id AS audited, NULL AS segment_bucket FROM changed
+        UNION ALL
+        -- A segment container holds the bytes of another bucket's large objects.
+        SELECT id, manifest_bucket(b.tenant_id, b.container_name), b.name::text
+          FROM changed JOIN bucket b USING (id) WHERE b.container_name IS NOT NULL
+         ORDER BY 2, 1
     LOOP
-        SELECT audit_trail_id(it.id, body::jsonb) INTO the_trail
-          FROM bucket_document WHERE bucket_id = it.id AND kind = 'audit';
+        SELECT audit_trail_id(it.audited, body::jsonb) INTO the_trail
+          FROM bucket_document WHERE bucket_id = it.audited AND kind = 'audit';
         the_trail := coalesce(
-            the_trail, (nullif(current_setting('objstore.audit_ended', true), '')::jsonb ->> it.id::text)::uuid);
+            the_trail, (nullif(current_setting('objstore.audit_ended', true), '')::jsonb ->> it.audited::text)::uuid);
         CONTINUE WHEN the_trail IS NULL;
 
         -- Settings are never refused, because they repair a full backlog. Nor are jobs, which serve all buckets.
@@ -118,6 +125,10 @@ BEGIN
            -- Two buckets that are each other's destination would never come to rest.
            AND context ->> 0 IS DISTINCT FROM 'DeliverAuditFile';
         CONTINUE WHEN bodies IS NULL;
+        IF it.segment_bucket IS NOT NULL THEN
+            bodies := ARRAY(SELECT (one::jsonb || jsonb_build_object('segment_bucket', it.segment_bucket))::text
+                              FROM unnest(bodies) one);
+        END IF;
         IF NOT audit_append(the_trail, bodies, share) THEN
             RAISE check_violation USING MESSAGE = 'The audit backlog is full.', CONSTRAINT = 'audit_backlog';
         END IF;

@@ -19,7 +19,7 @@ import orjson
 import psycopg
 
 from buckets.configuration.notifications import READ_EVENTS, check_events, is_selected
-from objects.access import authorization
+from objects.access import auditing, authorization
 from objects.access.listening import require_listening
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
@@ -238,6 +238,8 @@ class Listener:
             require_listening(found, self._who, "ListenNotification", self._selection.prefix)
         except (AccessDenied, NoSuchBucket):
             return None
+        prefix = self._selection.prefix
+        await auditing.read(self._store, self._who, found, "ListenNotification", prefix)
         return found
 
     def _bucket_records(self, own: Found, events: list[_Event]) -> list[Record]:

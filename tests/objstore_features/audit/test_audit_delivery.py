@@ -9,6 +9,7 @@ import psycopg
 import pytest
 from django.core.management import CommandError
 
+from buckets import control
 from objstore_core.base.config import config
 from objstore_core.base.errors import DeleteConflict
 from objstore_core.base.observability import metrics
@@ -189,3 +190,25 @@ def test_a_scan_survives_the_way_to_another_cell(api, bucket, vault):
             "problems": [],
             "unchecked": [],
         }
+
+
+def test_a_backdated_file_does_not_pass_a_chain_off_as_expired(api, bucket, vault):
+    for file in files(vault):
+        remove(api, vault, file)
+    folder, chain, _ = file.key.rsplit("/", 2)
+    _, line = format.encode({"format": 1, "chain": chain, "number": 9, "time": "1999"})
+    api.s3("PUT", f"/{vault}/{folder}/{format.file_name(chain, 9)}", line.encode())
+    assert "lacks record 8" in str(verify(api, bucket, since="2000-01-01")["problems"])
+
+
+def test_a_full_and_encrypted_target_gets_everything_once_it_has_room(api, s3, bucket, vault):
+    rules = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]}
+    s3.put_bucket_encryption(Bucket=vault, ServerSideEncryptionConfiguration=rules)
+    control.set_limits(control.get(vault).id, {"quota_bytes": 1})
+    api.s3("PUT", f"/{bucket}/b", b"1")
+    with pytest.raises(NotYet):
+        deliver(bucket)
+    assert "quota" in str(verify(api, bucket)["unchecked"])
+    control.set_limits(control.get(vault).id, {"quota_bytes": None})
+    deliver(bucket)
+    assert verify(api, bucket) == {"intact": True, "records": 9, "problems": [], "unchecked": []}

@@ -1,22 +1,27 @@
 """What is recorded before a request is answered, and what happens when that is impossible."""
 
+import asyncio
 import io
 import json
 import tarfile
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
 from django.core.management import CommandError
 
+from buckets.models import Bucket
 from objects import blocking
-from objects.access.requester import system
+from objects.access.requester import Requester, system
 from objects.models import Version
 from objects.services.versions import delete
+from objects.values.client import ClientInfo
 from objstore_api.s3.gateway import Gateway
 from objstore_core.base.config import config
 from objstore_core.base.io import bridge
 from objstore_core.base.request_context import RequestContext, acting_as
 from objstore_core.django_helpers import statements
+from objstore_features.events.listening.listener import Selection, listen
 from tests.support.audit import deliver, enable, new_vault, waiting
 from tests.support.commands import run, run_json
 from tests.support.in_process import graphql
@@ -171,3 +176,45 @@ def test_a_job_is_recorded_even_in_a_full_backlog(api, bucket):
     with acting_as(RequestContext("lifecycle", origin="job")):
         blocking.call(delete.delete, system(), bucket, "a")
     assert waiting(bucket, "action", "operation")[-1] == ("delete", "lifecycle")
+
+
+def test_the_trail_covers_the_segments_of_large_objects(api, other, bucket):
+    api.swift("PUT", f"/{bucket}_segments", expect=201)
+    held = Bucket.objects.get(container_name=f"{bucket}_segments").name
+    enable(api, bucket, "--reads", "--denials")
+    deliver(bucket)
+    api.swift("PUT", f"/{bucket}_segments/big/0", b"1", expect=201)
+    assert [user.s3("GET", f"/{held}/big/0").status for user in (api, other)] == [200, 403]
+    assert waiting(bucket, "type", "segment_bucket", "key") == [
+        (kind, held, "big/0") for kind in ("change", "read", "denial")
+    ]
+    for container, status in ((api.new_bucket(), 400), (f"{bucket}_segments", 201)):
+        manifest = {"x-object-manifest": f"{container}/big/"}
+        api.swift("PUT", f"/{bucket}/big", headers=manifest, expect=status)
+
+
+def test_renames_and_repeated_reads_are_recorded(api, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="a", Body=b"1")
+    s3.get_object(Bucket=bucket, Key="a")
+    enable(api, bucket, "--reads")
+    for _ in range(3):
+        s3.get_object(Bucket=bucket, Key="a")
+    s3.rename_object(Bucket=bucket, Key="b", RenameSource=f"{bucket}/a")
+    assert waiting(bucket, "key", type="read") == [("a",)] * 3
+    assert sorted(waiting(bucket, "key", type="change")) == [("a",), ("b",)]
+
+
+def test_listening_to_all_buckets_is_a_read_of_those_with_events(api, s3, bucket):
+    async def receive(store):
+        who = Requester(s3._request_signer._credentials.access_key, ClientInfo())
+        with closing(
+            await listen(store, who, None, Selection(events=["s3:ObjectCreated:*"]))
+        ) as it:
+            await asyncio.to_thread(s3.put_object, Bucket=bucket, Key="a")
+            async with asyncio.timeout(30):
+                while await it.receive(1) == []:
+                    pass
+
+    enable(api, bucket, "--reads")
+    blocking.call(receive)
+    assert waiting(bucket, "action", type="read") == [("ListenNotification",)]
