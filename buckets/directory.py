@@ -46,6 +46,8 @@ class Directory(Protocol):
     def use_code(self, user_id: UUID, serial: str, code: str) -> int:
         """Check an MFA code at the directory, so that it works once in all cells."""
 
+    def claim_login_code(self, device_id: int, step: int) -> bool: ...
+
     def document_changing(self, bucket: Bucket, kind: str) -> None: ...
 
 
@@ -54,6 +56,11 @@ def joined() -> Directory | None:
     if not statements.one("SELECT EXISTS (SELECT FROM namespace)"):
         return None
     return cast("Directory", interfaces.NAMESPACE_DIRECTORY.load())
+
+
+def claim_login_code(device_id: int, step: int) -> bool:
+    """False if another cell has accepted the authenticator's code of that time step too."""
+    return (namespace := joined()) is None or namespace.claim_login_code(device_id, step)
 
 
 def listed() -> QuerySet[Bucket] | QuerySet[NamespaceEntry]:

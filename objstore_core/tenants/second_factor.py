@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import secrets
 from base64 import b32encode
+from collections.abc import Callable
 from typing import Any
 
 from django.contrib.auth.models import User
@@ -81,19 +82,26 @@ def disable(login: User, actor: str) -> None:
     audit_login(actor, "second_factor.disable", login)
 
 
-def verify(request: HttpRequest | None, login: Any, code: str) -> bool:
+def verify(
+    request: HttpRequest | None,
+    login: Any,
+    code: str,
+    claim: Callable[[int, int], bool] | None = None,
+) -> bool:
     """Whether a user whose password was right may log in. Each code works once.
 
     A wrong code counts towards the lockout. After a right one, `auth.login` marks the session.
+    APIs pass `buckets.directory.claim_login_code`, so that it works once in all cells.
     """
     with transaction.atomic():
         device = SecondFactor.objects.select_for_update().filter(user=login).first()
         if device is None:
             return True
-        if _accept_recovery_code(device, code) or _accept_totp(device, code):
+        if is_right := _accept_recovery_code(device, code) or _accept_totp(device, code):
             device.save()
-            login.otp_device = device
-            return True
+    if is_right and (claim is None or claim(device.pk, device.last_step)):
+        login.otp_device = device
+        return True
     user_login_failed.send(__name__, credentials={"username": str(login)}, request=request)
     return False
 

@@ -212,10 +212,6 @@ def _keep_access(stage: Staged) -> list[str]:
         "UPDATE bucket o SET legacy_acls = t.legacy_acls FROM later.bucket t WHERE o.id = t.id"
     )
     _follow_documents(stage, f"t.kind IN {DOCUMENTS} AND {_IS_KNOWN}")
-    stage.run(
-        "UPDATE bucket SET versioning = 'Enabled' WHERE versioning <> 'Enabled'"
-        " AND id IN (SELECT bucket_id FROM bucket_document WHERE kind = 'mfa_delete')"
-    )
     _keep_recipients_removed(stage)
     return revoke_grants(stage, f"NOT {_IS_KNOWN}")
 

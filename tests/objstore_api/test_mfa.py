@@ -3,15 +3,24 @@
 import time
 from base64 import b32decode
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
+from axes.models import AccessAttempt
 from django.contrib.auth.models import User
+from django.test import Client
 from django_otp import DEVICE_ID_SESSION_KEY
 from django_otp.oath import totp
 
+from buckets import control, directory
+from buckets.configuration.mfa_delete import MfaDelete
+from buckets.models import Bucket
 from objstore_core.base.config import config
+from objstore_core.base.errors import CellUnavailable
 from objstore_core.tenants import principal, second_factor
 from objstore_core.tenants.models import SecondFactor
+from objstore_features.namespace.directory import claims
+from objstore_features.namespace.mirror import settings_merge
 from tests.support.commands import run_json
 from tests.support.in_process.aws import Aws, allow, error_of, trust
 from tests.support.in_process.logins import logged_in
@@ -23,7 +32,7 @@ class Authenticator:
     def __init__(self, api):
         self.browser = logged_in(api)
         session = self.browser.session
-        login = User.objects.get(pk=session["_auth_user_id"])
+        self.login = login = User.objects.get(pk=session["_auth_user_id"])
         sealed = second_factor.new_key(login)
         self._key = b32decode(second_factor.setup_key(login, sealed))
         self._device, _ = second_factor.enable(login, sealed, f"{totp(self._key):06d}", "test")
@@ -135,3 +144,79 @@ def test_sessions_and_their_roles_know_of_the_code_and_its_age(site, api, s3, bu
     assert {one.listing(bucket) for one in sessions} == {"OK"}
     monkeypatch.setattr(principal, "clock", SimpleNamespace(timestamp=lambda: time.time() + 601))
     assert {one.listing(bucket) for one in sessions} == {DENIED}
+
+
+def test_failed_log_ins_of_strangers_do_not_lock_codes_out(app, api, s3, bucket):
+    for number in range(config().console.login_failures):
+        given = {"username": f"MFA of {api.user.id}", "password": "wrong"}
+        Client(REMOTE_ADDR=f"192.0.2.{number}").post("/ui/login/", given)
+    assert AccessAttempt.objects.filter(username=given["username"]).exists()
+    s3.put_bucket_versioning(**versioning(bucket, "Disabled"), MFA=app.header())
+
+
+def test_renames_swift_and_a_forced_delete_destroy_no_version(versions, api, s3, bucket):
+    s3.rename_object(Bucket=bucket, Key="new", RenameSource=f"{bucket}/k")
+    api.swift("DELETE", f"/{bucket}/new", expect=204)
+    assert api.s3("DELETE", f"/{bucket}", headers={"x-minio-force-delete": "true"}).status == 409
+    assert len(s3.list_object_versions(Bucket=bucket)["Versions"]) == len(versions) + 1
+
+
+def test_segments_are_protected_and_cannot_be_elsewhere(app, api, s3, bucket):
+    api.swift("PUT", f"/{bucket}_segments", expect=201)
+    held = Bucket.objects.get(container_name=f"{bucket}_segments")
+    named = {"Bucket": held.name, "Key": "big/0"}
+    version = s3.put_object(**named)["VersionId"]
+    assert error_of(s3.delete_object, **named, VersionId=version) == DENIED
+    for container, status in ((api.new_bucket(), 400), (held.container_name, 201)):
+        manifest = {"x-object-manifest": f"{container}/big/"}
+        api.swift("PUT", f"/{bucket}/big", headers=manifest, expect=status)
+
+
+def test_the_setting_of_a_former_home_brings_versioning_with_it(s3, bucket):
+    s3.put_object(Bucket=bucket, Key="k")
+    settings_merge._take(Bucket.objects.get(name=bucket), MfaDelete.KIND, MfaDelete(1).dumps())
+    assert s3.delete_object(Bucket=bucket, Key="k")["DeleteMarker"]
+
+
+def test_a_log_in_at_another_cell_uses_its_code_up_at_the_directory(api, monkeypatch):
+    def at_directory(here, operation, timeout_s, **given):
+        if not steps:
+            raise CellUnavailable()
+        SecondFactor.objects.filter(user=app.login).update(last_step=steps.pop(0))
+        return operation(**given)
+
+    app, steps = Authenticator(api), [-1, int(time.time() / 30) + 1]
+    monkeypatch.setattr(directory, "joined", lambda: claims)
+    monkeypatch.setattr(claims, "membership", Mock(require=lambda: Mock(is_directory=False)))
+    monkeypatch.setattr(claims, "calls", Mock(call_directory=at_directory))
+    app.login.set_password("secret")
+    app.login.save()
+    form = {"username": app.login.username, "password": "secret"}
+    unused, used, cut_off = (
+        Client().post("/ui/login/", form | {"code": app.code()}).status_code for _ in range(3)
+    )
+    assert (unused, used, cut_off) == (302, 200, 302)
+
+
+def test_a_role_cannot_use_the_root_users_device(app, versions, api, bucket):
+    user = api.new_user()
+    role = Aws.of(api).new_role("deleter", trust(user.user.arn), allow("s3:*"))
+    delete = Aws.of(user).assume(role).s3.delete_object
+    assert error_of(delete, Bucket=bucket, **versions[0], MFA=app.header()) == DENIED
+
+
+def test_a_delete_that_begins_again_keeps_its_code(app, versions, api, s3, bucket):
+    control.set_limits(control.get(bucket).id, {"quota_objects": 100})
+    s3.delete_object(Bucket=bucket, **versions[0], MFA=app.header())
+    newer = Authenticator(api)
+    control.configure(control.get(bucket).id, MfaDelete(newer._device.pk))
+    s3.delete_object(Bucket=bucket, **versions[1], MFA=newer.header())
+
+
+def test_a_deny_without_mfa_spares_only_sessions_with_a_code(site, api, s3, bucket):
+    lacking = {"BoolIfExists": {"aws:MultiFactorAuthPresent": "false"}}
+    user = api.new_user(allow("s3:*"), allow("s3:*", Condition=lacking) | {"Effect": "Deny"})
+    key, app = Aws.of(user), Authenticator(user)
+    given = {"SerialNumber": app.serial, "TokenCode": app.code()}
+    sessions = [Aws(site, key.sts.get_session_token(**one)["Credentials"]) for one in ({}, given)]
+    assert [one.listing(bucket) for one in (key, *sessions)] == [DENIED, DENIED, "OK"]

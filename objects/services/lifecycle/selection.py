@@ -37,7 +37,12 @@ _STATES = {
     "transition_noncurrent": "n",
 }
 _SAME_KEY = "FROM version o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
-_HAS = "EXISTS (SELECT FROM bucket_document WHERE (bucket_id, kind) = (%(bucket)s, '{}'))"
+_IS_WAREHOUSE = (
+    "EXISTS (SELECT FROM bucket_document WHERE (bucket_id, kind) = (%(bucket)s, 'iceberg'))"
+)
+_HAS_MFA_DELETE = """EXISTS (
+    SELECT FROM bucket_document WHERE kind = 'mfa_delete' AND bucket_id IN (%(bucket)s,
+        (SELECT manifest_bucket(tenant_id, container_name) FROM bucket WHERE id = %(bucket)s)))"""
 _IS_DUE = f"""(
     {STATE} = %(state)s AND {SINCE} < %(cutoff)s AND starts_with(key, %(prefix)s)
     AND tags @> %(tags)s::jsonb AND size > %(above)s AND size < %(below)s
@@ -48,8 +53,8 @@ _IS_DUE = f"""(
         AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
     END
     -- These two settings refuse such rules, but a merge of two histories can combine them.
-    AND (%(moves)s OR %(state)s <> 'n' OR NOT {_HAS.format("mfa_delete")})
-    AND (NOT {_HAS.format("iceberg")} OR CASE WHEN %(state)s = 'c'
+    AND (%(moves)s OR %(state)s <> 'n' OR NOT {_HAS_MFA_DELETE})
+    AND (NOT {_IS_WAREHOUSE} OR CASE WHEN %(state)s = 'c'
         THEN %(moves)s AND NOT starts_with(key, '{CATALOG_PREFIX}')
             AND strpos(key, '/metadata/') = 0
         -- A standby must get the catalog's next version before it loses this one.

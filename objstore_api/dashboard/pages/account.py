@@ -16,6 +16,7 @@ from django.http import HttpRequest, HttpResponse, QueryDict
 from django.http.response import HttpResponseBase
 from django.views import View
 
+from buckets.directory import claim_login_code
 from objstore_api.dashboard.pages import oidc
 from objstore_api.dashboard.pages.login import code_field
 from objstore_api.dashboard.router import page
@@ -150,7 +151,7 @@ class TwoFactorView(_OwnLoginView):
             return self._page(codes=codes)
         if action not in ("renew", "disable"):
             raise InvalidArgument("Unknown action.")
-        if not second_factor.verify(self.request, self.login, code):
+        if not second_factor.verify(self.request, self.login, code, claim_login_code):
             raise AccessDenied(second_factor.CODE_REFUSED)
         if action == "renew":
             return self._page(codes=second_factor.renew_recovery_codes(self.login, actor))

@@ -12,6 +12,7 @@ from django.contrib.auth.forms import AuthenticationForm
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views import View
 
+from buckets.directory import claim_login_code
 from objstore_api.dashboard.router import page
 from objstore_core.tenants import second_factor
 from objstore_core.tenants.iam import linked_logins
@@ -29,7 +30,9 @@ class LoginForm(AuthenticationForm):
     def clean(self) -> dict[str, Any]:
         given = super().clean()
         login = self.user_cache
-        if login and not second_factor.verify(self.request, login, given.get("code", "")):
+        if login and not second_factor.verify(
+            self.request, login, given.get("code", ""), claim_login_code
+        ):
             raise forms.ValidationError(second_factor.CODE_REFUSED)
         return given
 

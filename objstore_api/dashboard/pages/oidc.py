@@ -19,6 +19,7 @@ from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 from django.views import View
 
+from buckets.directory import claim_login_code
 from objstore_api.dashboard.pages.login import code_field
 from objstore_api.dashboard.router import page
 from objstore_core.base import clock
@@ -175,6 +176,8 @@ class CodeView(OidcView):
             return self.show(429, problem=settings.AXES_COOLOFF_MESSAGE)
         if not form.is_valid():
             return self.show(200, form=form)
-        if second_factor.verify(request, account.login, form.cleaned_data["code"]):
+        if second_factor.verify(
+            request, account.login, form.cleaned_data["code"], claim_login_code
+        ):
             return self.enter(account, target)
         return self.show(200, form=CodeForm(), problem=second_factor.CODE_REFUSED)

@@ -12,6 +12,7 @@ from rest_framework.exceptions import AuthenticationFailed, Throttled
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from buckets.directory import claim_login_code
 from objstore_api.rest.authentication import ConsoleAuthentication
 from objstore_api.rest.router import route
 from objstore_api.rest.serializers import Shape, Text
@@ -58,7 +59,9 @@ class SessionView(ApiView):
         given = self.body(LoginSerializer)
         code = given.pop("code")
         login = auth.authenticate(self.original, **given)
-        verified = login is not None and second_factor.verify(self.original, login, code)
+        verified = login is not None and second_factor.verify(
+            self.original, login, code, claim_login_code
+        )
         # Taking the flag keeps the middleware of django-axes from answering with plain text.
         if vars(self.original).pop("axes_locked_out", False):
             raise Throttled(detail="Too many failed log-ins. Try again later.")

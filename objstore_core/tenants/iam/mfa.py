@@ -26,7 +26,8 @@ def use_code(user_id: UUID | str, serial: str, code: str) -> int:
     Call it outside a transaction, which the refusal would roll back with the count of failures.
     """
     settings, name = config().console, f"MFA of {user_id}"
-    failures = apps.get_model("axes", "AccessAttempt").objects.filter(username=name)
+    # Anybody can fail to log in under that name, but those attempts have a path.
+    failures = apps.get_model("axes", "AccessAttempt").objects.filter(username=name, path_info="")
     with transaction.atomic():
         statements.one("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", name)
         failures.filter(

@@ -132,3 +132,15 @@ def _settle_after_commit(name: str, bucket_id: UUID) -> None:
 def use_code(user_id: UUID, serial: str, code: str) -> int:
     given: dict[str, Any] = {"user_id": user_id, "serial": serial, "code": code}
     return int(calls.call_directory(membership.require(), codes.use_mfa_code, **given))
+
+
+def claim_login_code(device_id: int, step: int) -> bool:
+    """False if the code has been used. Operators must be able to log in to a cut-off cell."""
+    if (here := membership.require()).is_directory:
+        return True
+    given: dict[str, Any] = {"device_id": device_id, "step": step, "timeout_s": 3.0}
+    try:
+        return bool(calls.call_directory(here, codes.use_mfa_step, **given))
+    except StoreError as error:
+        log.warning("The directory was not told of a log-in's code", extra={"why": str(error)})
+        return True

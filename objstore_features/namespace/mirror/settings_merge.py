@@ -11,9 +11,11 @@ from typing import Any
 
 import orjson
 
+from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.models import DOCUMENT_KINDS, Bucket, TempUrlKey
 from objstore_core.base.errors import OperationAborted
+from objstore_core.django_helpers import statements
 from objstore_core.kms.models import KmsKey
 from objstore_core.tenants.models import Audit
 from objstore_features.namespace import notices
@@ -118,6 +120,8 @@ def _take(bucket: Bucket, name: str, value: Any) -> bool:
         bucket.documents.filter(kind=name).delete()
     else:
         settings.put_document(bucket, name, value)
+        if name == MfaDelete.KIND:
+            statements.one("SELECT mfa_enable_versioning(%s)", bucket.id)
     return True
 
 

@@ -121,6 +121,7 @@ def begin_history(
     connection.execute("DELETE FROM journal_state")
     connection.execute("SELECT namespace_recovered()")
     connection.execute("SELECT audit_recovered(%s)", [cause])
+    connection.execute("SELECT mfa_recovered()")
     [(in_doubt,)] = connection.execute(_IN_DOUBT)
     if not in_doubt:
         return []

@@ -11,6 +11,7 @@ from django.db.models import F
 from benchmarks.lifecycle import FILL
 from buckets import control
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
+from buckets.configuration.mfa_delete import MfaDelete
 from objects.models import Upload, Version
 from objects.services.lifecycle import selection
 from objects.services.lifecycle.actions import plan
@@ -244,3 +245,15 @@ def test_a_database_that_is_behind_its_drives_applies_no_rule(bucket):
 
     assert bucket.versions.count() == 1
     assert bucket.apply(rules(expiration_days=1)) == []
+
+
+def test_a_rule_that_a_merge_left_spares_segments_under_mfa_delete(bucket, house, monkeypatch):
+    parent, name = Bucket(house), "UPDATE bucket SET container_name = %s WHERE id = %s"
+    statements.changed(name, f"{parent.name}_segments", bucket.id)
+    control.set_versioning(parent.id, "Enabled")
+    control.configure(parent.id, MfaDelete(1))
+    for size in (1, 2):
+        bucket.ask("PUT", "a", size)
+    bucket.age(5)
+    monkeypatch.setattr("buckets.configuration.bucket.refuse_deleting", lambda document: None)
+    assert bucket.apply(rules(noncurrent_days=1)) == [("a", 2), ("a", 1)]
