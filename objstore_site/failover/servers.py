@@ -106,7 +106,9 @@ class ClusterServers:
         return [Child("rebuild", command, self._python(), log / "rebuild.log", 0)]
 
     def _python(self) -> Interpreter:
-        marked = environment({MARK: str(self.site.config.home)})
+        # The child starts in another directory, where the default home would be another one.
+        home = str(self.site.config.home)
+        marked = environment({"OBJSTORE_HOME": home, MARK: home})
         if not self._own_redis_url:  # it may hold a password that has since been rotated
             marked.pop("REDIS_URL", None)
         return Interpreter(environment=marked, directory=REPOSITORY)

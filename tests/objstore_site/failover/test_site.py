@@ -12,6 +12,7 @@ from objstore_core.base.db import conninfo
 from objstore_core.base.errors import ConfigurationError
 from objstore_site.failover import roster as rosters
 from objstore_site.failover.roster import Role
+from objstore_site.failover.servers import ClusterServers
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining, membership
 from objstore_site.hosts.membership import Membership
@@ -99,3 +100,9 @@ def test_an_own_database_is_left_alone(tmp_path):
     config = Config.from_env({"OBJSTORE_HOME": str(tmp_path), "DATABASE_URL": "postgresql://db/x"})
     assert not joining.init(config, "127.0.0.1", "a").is_ha
     assert Site.of(config) is None
+
+
+def test_the_agent_is_told_a_home_that_no_variable_names(site, monkeypatch):
+    monkeypatch.delenv("OBJSTORE_HOME", raising=False)
+    inherited = ClusterServers(site)._python().environment
+    assert inherited["OBJSTORE_HOME"] == str(site.config.home)
