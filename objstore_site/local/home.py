@@ -113,8 +113,8 @@ class Home:
             pid = os.pread(descriptor, 32, 0).decode().strip() or "unknown"
             os.close(descriptor)
             raise Complaint(
-                f"A store is already running in {self.path} (process {pid}). Stop it, or set"
-                " OBJSTORE_HOME and other ports to run a second one."
+                f"A store is already running in {self.path} (process {pid}). Stop it first."
+                " A second store needs its own OBJSTORE_HOME and ports."
             ) from None
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
