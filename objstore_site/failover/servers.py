@@ -161,7 +161,7 @@ class ClusterServers:
     def described(self) -> str:
         if not self._roster.is_ha:
             return f"PostgreSQL and Redis embedded, on {self._roster.members[0].address}"
-        role = "a member" if self.site.own_entry(self._roster).is_member else "a client"
+        role = "a member" if self.site.own_entry(self._roster).is_member else "not yet a member"
         return f"PostgreSQL under Patroni, and Redis; this host is {role}"
 
     def waiting_for(self) -> str:
