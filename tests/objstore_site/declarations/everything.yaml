@@ -58,6 +58,10 @@ tenants:
           grants: [{type: tenant, grantee: NAME, permission: READ}]
       NAME-lake:
         iceberg: true
+        audit: {target_bucket: NAME-trail}
+      NAME-trail:
+        object_lock: {enabled: true, mode: GOVERNANCE, days: 1}
+        acl: {canned: log-delivery-write}
       NAME-site:
         website: {index_document: index.html}
         cdn: {cdn: edge}

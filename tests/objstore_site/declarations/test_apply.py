@@ -227,7 +227,8 @@ def test_every_bucket_setting_of_the_rest_api_can_be_declared():
         and hasattr(route.view, "get")
         and (hasattr(route.view, "put") or hasattr(route.view, "patch"))
     }
-    assert served == {one.section for one in SETTINGS}
+    # MFA Delete needs a one-time code, which a file cannot hold.
+    assert served - {"mfa_delete"} == {one.section for one in SETTINGS}
 
 
 def test_the_published_schema_is_current_and_checks_a_file():
