@@ -133,7 +133,7 @@ def test_an_upgrade_derives_no_sql_while_it_holds_locks(empty, monkeypatch):
     wanted = contents(empty)[1]
     execute("""
         ALTER TABLE bucket DROP needs_lease CASCADE;
-        DELETE FROM django_migrations WHERE name = '0012_needs_lease';
+        DELETE FROM django_migrations WHERE app = 'buckets' AND name >= '0012';
         DELETE FROM auth_permission WHERE codename = 'view_bucket'
     """)
     monkeypatch.setattr(MigrationLoader, "check_consistent_history", lambda *_: None)
