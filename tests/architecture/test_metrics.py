@@ -81,6 +81,7 @@ def test_the_document_lists_the_table() -> None:
 
 def test_every_metric_named_by_documents_and_examples_exists() -> None:
     shown = {*metrics.table, "s3_use_path_style"}  # a Terraform setting
+    shown |= {"objstore_events", "objstore_django"}  # packages in the upgrade guide
     for name, metric in metrics.table.items():
         if metric.kind == HISTOGRAM:
             shown |= {f"{name}_{part}" for part in ("bucket", "sum", "count")}
