@@ -13,12 +13,14 @@ from objects.services.large_objects.segments import Segment
 from objstore_core.base.names import MAX_KEY_BYTES
 
 _MARK = "/.objstore-segment-"
-_NAME = re.compile(rf"(.+){re.escape(_MARK)}([0-9a-f]{{32}})", re.DOTALL)
+# rclone 1.60 crashes on a segment whose name has exactly one slash.
+_NUMBER = "/1"
+_NAME = re.compile(rf"(.+){re.escape(_MARK)}([0-9a-f]{{32}})(?:{_NUMBER})?", re.DOTALL)
 
 
 def segments_of(container: str, key: str, version: VersionView) -> list[Segment]:
     """Empty if the key is too long to be extended."""
-    name = f"{key}{_MARK}{version.id.hex}"
+    name = f"{key}{_MARK}{version.id.hex}{'' if '/' in key else _NUMBER}"
     if len(name.encode()) > MAX_KEY_BYTES:
         return []
     return [Segment(name=f"/{container}/{name}", size=version.size, hash=version.etag)]
