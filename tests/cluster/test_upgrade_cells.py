@@ -31,6 +31,7 @@ def test_standbys_moves_and_failovers_work_between_the_releases(tmp_path, first)
 
     def as_released(store):
         del store._settings["OBJSTORE_NAMESPACE_LEASE_ADDRESS"]
+        del store._settings["OBJSTORE_SFTP_PORT"]
         run_from(store, tmp_path)
 
     with joined_cells(before_start=as_released) as (east, west):
