@@ -19,6 +19,7 @@ from tests.support.cells import (
     wait_until_connected,
     wait_until_moved,
 )
+from tests.support.local_store import wait_for
 
 pytestmark = pytest.mark.cluster
 
@@ -88,10 +89,16 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
     assert east.s3.get_object_retention(Bucket=bucket, Key="retained")["Retention"] == compliance
     assert east.s3.get_object_retention(Bucket=bucket, Key="lifted")["Retention"] == governance
     assert east.s3.get_bucket_tagging(Bucket=bucket)["TagSet"][0]["Value"] == "east"
+    # The mirror shows its error from the time of the cut until its run has ended.
+    wait_for(
+        lambda: not any(one["last_error"] for one in east.placement(bucket)["mirrors"]),
+        "the mirror's error to be cleared",
+    )
     reported = [line for line in east.problems().splitlines() if bucket in line]
     named = ("held-west", "held-east", "released-west", "retained", "lifted")
     subjects = [*(f'/{key}"' for key in named), "setting tagging"]
-    assert [sum(one in line for line in reported) for one in subjects] == [1] * len(reported)
+    assert [sum(one in line for line in reported) for one in subjects] == [1] * len(subjects)
+    assert len(reported) == len(subjects), "\n".join(reported)
     east.rest("DELETE", "namespace/notices")
     assert bucket not in east.problems()
     assert east.sql("SELECT FROM audit WHERE action = 'namespace.notice' AND subject = %s", bucket)
