@@ -11,9 +11,9 @@ from uuid import UUID
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import access_tables, columns
+from objstore_site.recovery import columns
 from objstore_site.recovery.staging import Staged
-from storage_nodes.journal import schema
+from storage_nodes.journal import access_tables, schema
 from storage_nodes.journal.registry import TABLES
 
 # Where both histories change one of their rows, it is merged column by column.

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import access_tables, columns, denials, divergence, kms_keys, locations
+from objstore_site.recovery import columns, denials, divergence, kms_keys, locations
 from objstore_site.recovery.protection import revoke_grants
 from objstore_site.recovery.staging import Staged, name_of
-from storage_nodes.journal import schema
+from storage_nodes.journal import access_tables, schema
 from storage_nodes.journal.registry import BY_NAME, TABLES
 
 # Merged by `locations` and `finish.sql`, or valid only for the database that wrote them.

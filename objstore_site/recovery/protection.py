@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_features.backup.reconcile import MAX_LISTED
-from objstore_site.recovery import access_tables, cells, divergence, kms_keys, locations
-from objstore_site.recovery.access_tables import DOCUMENTS
+from objstore_site.recovery import cells, divergence, kms_keys, locations
 from objstore_site.recovery.staging import Staged, name_of
+from storage_nodes.journal import access_tables
+from storage_nodes.journal.access_tables import DOCUMENTS
 
 _LOST = """
 SELECT b.name, count(*), sum(t.size)::bigint
