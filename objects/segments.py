@@ -39,6 +39,7 @@ class Segments(Protocol):
     """Appending small bodies, writing large ones, reading both."""
 
     is_database_full: bool
+    is_database_outdated: bool
 
     async def append(
         self, policy_name: str, ack: str, version_id: UUID, payload: Payload

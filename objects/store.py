@@ -33,6 +33,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.db.pools import Lanes
 from objstore_core.base.errors import (
     NoSuchBucket,
+    OutdatedDatabase,
     SlowDown,
     StaleRevision,
     StorageFull,
@@ -144,10 +145,14 @@ class Store:
 
     def look(self, question: Question) -> Coroutine[Any, Any, Found]:
         """What there is, as of now; one snapshot, shared with others' questions."""
+        if self.segments.is_database_outdated:
+            raise OutdatedDatabase()
         return self.lookups.look(question)
 
     def remembered(self, question: Question) -> Found | None:
         """What there was, without asking anybody: enough for what a commit checks again."""
+        if self.segments.is_database_outdated:
+            raise OutdatedDatabase()
         return self.lookups.remembered(question)
 
     async def commit(self, row: Row, found: Found) -> Outcome:

@@ -51,6 +51,9 @@ class DriveCoverage(models.Model):
     journal_number = models.BigIntegerField(
         null=True, help_text="The last journal file known to the recovery that missed the drive"
     )
+    has_newer_rules = models.BooleanField(
+        null=True, help_text="Whether a drive that is ahead may have newer access rules or locks"
+    )
 
     class Meta:
         db_table = "drive_coverage"

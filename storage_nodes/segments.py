@@ -60,6 +60,7 @@ class Segments:
         self.fleet = fleet
         # A copy of the inventory's, so that a write reads it without a call.
         self.is_database_full = False
+        self.is_database_outdated = False
         self.damage = Damage(rows)
         self.shards = ShardReads(fleet)
         self.reader = Reader(self.shards, rows, self.damage, Pace())
@@ -97,6 +98,7 @@ class Segments:
         segments._closers = [inventory, leases]
         segments._inventory = inventory
         segments.is_database_full = inventory.is_database_full
+        segments.is_database_outdated = inventory.is_database_outdated
         segments.start()
         return segments
 
@@ -184,6 +186,7 @@ class Segments:
             self._packs.seal_due()
             if self._inventory is not None:
                 self.is_database_full = self._inventory.is_database_full
+                self.is_database_outdated = self._inventory.is_database_outdated
             ticks += 1
             if ticks % _EXPIRE_TICKS == 0:
                 self.shards.expire()

@@ -50,6 +50,7 @@ from objstore_core.base.errors import (
     BadRequest,
     IncompleteBody,
     InvalidRequest,
+    OutdatedDatabase,
     RateLimited,
     RequestHeaderSectionTooLarge,
     RequestTimeout,
@@ -136,6 +137,8 @@ class Gateway:
                     metrics.rate_rejected.add()
                     raise SlowDown()
                 self._aim(call, scope)
+                if self._store.segments.is_database_outdated:  # some operations need no look-up
+                    raise OutdatedDatabase()
                 with self._stalls.watch():
                     await self._gate.admit(call, self._store, repeated)
                     _attribute_changes(call)

@@ -28,7 +28,7 @@ from objstore_api.swift import gateway as swift
 from objstore_core.base import namespace
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import MISC
-from objstore_core.base.errors import CellUnavailable, StoreError
+from objstore_core.base.errors import CellUnavailable, OutdatedDatabase, StoreError
 from objstore_core.base.io import bridge
 from objstore_core.base.io.incoming import Receive
 from objstore_core.base.observability import logs, metrics
@@ -168,6 +168,8 @@ class Application:
         """A forwarded request goes no further, so cells that disagree cannot form a loop."""
         if here.is_isolated:
             raise isolation_error(here)
+        if self._store.segments.is_database_outdated:
+            raise OutdatedDatabase()
         if envelope.changes_identities and not here.is_directory:
             raise CellUnavailable("The directory has just moved. Try again.")
         if envelope.bucket is not None:

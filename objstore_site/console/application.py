@@ -23,7 +23,7 @@ from objects import blocking
 from objstore_api.rest import problems
 from objstore_api.rest.transfers import Download, PendingResponse
 from objstore_core.base.config import Config
-from objstore_core.base.errors import EntityTooLarge, StoreError
+from objstore_core.base.errors import EntityTooLarge, OutdatedDatabase, StoreError
 from objstore_core.base.io import bridge
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.observability import metrics
@@ -34,6 +34,7 @@ from objstore_site.console import forwarding
 from objstore_site.console.cells import Forward
 from objstore_site.console.exchange import SEND_BYTES, Exchange, Message, Receive, Send
 from objstore_site.console.history import RestHistory
+from storage_nodes.cluster import holds
 
 log = logging.getLogger(__name__)
 
@@ -53,6 +54,7 @@ class Console:
         self._timeout_s = config.s3.idle_timeout_s
         self._threads = ThreadPoolExecutor(config.console.threads, "console")
         self._watchdog = StallWatchdog(config.s3.stall_timeout_s)
+        self._is_outdated = False
         self.history = RestHistory()
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
@@ -91,10 +93,11 @@ class Console:
         blocking.close()
 
     async def follow_namespace(self) -> None:
-        """Read this cell's membership again."""
+        """Read this cell's membership again, and whether the database is outdated."""
 
         def refresh() -> None:
             close_old_connections()
+            self._is_outdated = holds.refuses_requests()
             membership.publish(here := membership.load())
             if here is not None:
                 bridge.loop().call_soon_threadsafe(router_of(blocking.store()).follow, here)
@@ -109,6 +112,8 @@ class Console:
             return problems.problem(413, "BodyTooLarge", f"The limit is {BODY_BYTES} bytes.")
         except StoreError as error:
             return problems.response_for(error)
+        if self._is_outdated:
+            return problems.response_for(OutdatedDatabase())
         return await self._in_thread(self._run_django, exchange.environ(content, size))
 
     def _run_django(self, environ: dict[str, Any]) -> Response:

@@ -16,6 +16,7 @@ from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, removal
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
+from objstore_site.preparation import drive_marks
 from storage_nodes.cluster import policy_record, registration
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import added_drives
@@ -63,6 +64,8 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
             policy_record.choose(actor=actor)
         if paths:
             remember_drives(config.home, paths)
+    own_paths = [path for drives in layout.values() for path in drives]
+    drive_marks.compare(own_paths, load_or_create(config.nodes.key_file).cluster)
     unusable = [Drive.State.REMOVED, Drive.State.FENCED]
     usable = Drive.objects.filter(pk__in=present).exclude(state__in=unusable)
     return [drive.device or 0 for drive in usable]

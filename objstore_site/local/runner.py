@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING
 
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
+from objstore_core.base.errors import OutdatedDatabase
 from objstore_core.base.namespace import ISOLATED, JOINED_FILE
 from objstore_core.base.tls import server_context
 from objstore_site.hosts import membership, remembered
@@ -158,10 +159,13 @@ class Runner:
         self._took_requests = True
         self._launch(plan.doors())
         background = plan.background()
-        self._wait_until_ready(background)
+        refusal = self._wait_until_ready(background)
         self._launch_background(background)
         started = "start on demand" if self.config.cluster.idle_s else "started"
         terminal.step("background", f"workers, console and metrics {started}")
+        if refusal:
+            terminal.complain(refusal)
+            return
         if membership.has_joined(home.path):
             terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
             terminal.say(describe_service(self.config))
@@ -271,15 +275,22 @@ class Runner:
                 report_at = monotonic()
                 self.terminal.step("database", f"still migrating after {report_at - began:.0f} s")
 
-    def _wait_until_ready(self, background: list[Child]) -> None:
-        """A host of a cluster waits for the others without a limit, and may start `background`."""
+    def _wait_until_ready(self, background: list[Child]) -> str:
+        """A host of a cluster waits for the others without a limit, and may start `background`.
+
+        Returns why the gateway refuses requests, if only an operator can end that.
+        """
         deadline = monotonic() + READY_WITHIN_S
         said = 0
         while reason := _unready(self.config, timeout_s=6 if self.cluster else 10):
+            if OutdatedDatabase().message in reason:
+                # Alerts need the background processes, and a cluster is reconciled while it runs.
+                self.terminal.step("gateway", "refuses requests")
+                return reason
             if ISOLATED in reason:
                 # Only the cell port's process, which starts afterwards, can end that.
                 self.terminal.step("gateway", "refuses requests until it reaches the directory")
-                return
+                return ""
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             if self.cluster is None and monotonic() > deadline:
@@ -292,6 +303,7 @@ class Runner:
                 self.terminal.step("gateway", f"not ready yet: {reason}")
             self._sleep(0.1)
         self.terminal.step("gateway", "ready")
+        return ""
 
     def _give_up_on_the_hopeless(self) -> None:
         for child in self.children:

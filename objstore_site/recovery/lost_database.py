@@ -85,7 +85,8 @@ class Survey:
         return (
             f"These hosts do not answer: {missing}. Start `objstore run` on each that has"
             " survived, make sure that the others are stopped and not just cut off, and run this"
-            " again with --yes."
+            " again with --yes. Revocations and locks that only they have will not apply. If they"
+            " return with any, requests are refused until you run `objstore reconcile --yes`."
         )
 
     @property

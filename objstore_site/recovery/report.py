@@ -89,7 +89,8 @@ def _protected(protected: Protected) -> Iterator[str]:
 def _reconciled(outcome: Outcome) -> Iterator[str]:
     yield (
         f"Shards: {outcome.shards_from_trash} taken back from the trash,"
-        f" {outcome.shards_to_repair} missing (repair is queued)."
+        f" {outcome.shards_to_repair} missing"
+        f"{' (repair is queued)' if outcome.shards_to_repair else ''}."
     )
     if outcome.files_quarantined:
         yield f"Kept {counted(outcome.files_quarantined, 'unknown file')} in quarantine."

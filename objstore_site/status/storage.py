@@ -77,7 +77,12 @@ def _outages(cluster: dict[str, Any]) -> Iterator[Problem]:
 
 def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
     collection = cluster["collection"]
-    if hold := Hold(collection["drives_ahead"], collection["drives_unverified"]):
+    hold = Hold(
+        collection["drives_ahead"], collection["drives_unverified"], collection["refuses_requests"]
+    )
+    if hold.refuses_requests:
+        yield Problem(State.UNAVAILABLE, hold.problem, hold.fix)
+    elif hold:
         yield Problem(State.DEGRADED if hold.ahead else State.WARNING, hold.problem, hold.fix)
     if count := cluster["segments"]["degraded"]:
         text = f"Shards are missing or damaged in {counted(count, 'segment')}."

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
+from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
@@ -20,6 +21,7 @@ class Hold:
 
     ahead: list[int]
     unverified: list[int]
+    refuses_requests: bool = False
 
     def __bool__(self) -> bool:
         return bool(self.ahead or self.unverified)
@@ -32,6 +34,8 @@ class Hold:
             cause = f"The last recovery could not see {_listed(self.unverified)}."
         else:
             return ""
+        if self.refuses_requests:
+            return f"{cause} It may lack revocations or locks, so requests are refused."
         return f"{cause} Nothing is collected or purged."
 
     @property
@@ -47,6 +51,7 @@ class Hold:
             "held": bool(self),
             "drives_ahead": self.ahead,
             "drives_unverified": self.unverified,
+            "refuses_requests": self.refuses_requests,
             "reason": f"{self.problem} {self.fix}".strip(),
         }
 
@@ -58,6 +63,14 @@ def current() -> Hold:
     return Hold(
         ahead=[drive for drive, state in states if state == State.AHEAD],
         unverified=[drive for drive, state in states if state == State.UNVERIFIED],
+        refuses_requests=bool(states) and refuses_requests(),
+    )
+
+
+def refuses_requests() -> bool:
+    """Whether drives may have access rules or locks that the database lacks."""
+    return not config().database.serve_outdated and bool(
+        statements.one("SELECT history_is_outdated()")
     )
 
 

@@ -45,7 +45,9 @@ IS_DATABASE_FULL = f"""
         OR coalesce(bool_and(state = 'full') FILTER (WHERE is_standby), false)
       FROM database_disk WHERE measured > now() - interval '{DATABASE_DISK_STALE_S} s'
 """
-_REFRESH = f"SELECT d.*, ({IS_DATABASE_FULL}) FROM ({DRIVES}) d ORDER BY 1"
+_REFRESH = f"""
+    SELECT d.*, (SELECT history_is_outdated()), ({IS_DATABASE_FULL}) FROM ({DRIVES}) d ORDER BY 1
+"""
 TAKERS = """
     SELECT count(*) FROM drive d JOIN node n ON n.id = d.node_id
      WHERE d.state = 'active' AND n.state = 'up' AND d.group_name = %s
@@ -112,6 +114,8 @@ class Inventory:
     ) -> None:
         self.drives: dict[int, DriveView] = {}
         self.is_database_full = False
+        self.is_database_outdated = False
+        self._serves_outdated = config.database.serve_outdated
         self._lanes = lanes
         self._settings = config.nodes
         self._segment_size = config.coding.segment_size
@@ -161,8 +165,9 @@ class Inventory:
     async def refresh(self) -> None:
         """Read the rows now."""
         rows = await self._lanes.fetch(MISC, _REFRESH)
-        self.drives = {row[0]: drive_view(row[:-1]) for row in rows}
+        self.drives = {row[0]: drive_view(row[:-2]) for row in rows}
         self.is_database_full = bool(rows and rows[0][-1])
+        self.is_database_outdated = bool(rows and rows[0][-2]) and not self._serves_outdated
         self._healthy = [one for one in self.drives.values() if one.can_take(self._segment_size)]
         await self._routes.forget_all_but(self.drives)
         await self._routes.probe(self.drives)

@@ -26,8 +26,10 @@ IDENTITIES = (
     "temp_url_key",
     "account_metadata",
 )
-# The kinds of bucket document that grant or deny access, as an SQL list.
-DOCUMENTS = "('acl', 'container_acl', 'mfa_delete', 'ownership', 'policy', 'public_access')"
+# The kinds of bucket document that grant or deny access, and the same as an SQL list.
+DOCUMENT_KINDS = ("acl", "container_acl", "mfa_delete", "ownership", "policy", "public_access")
+DOCUMENTS = repr(DOCUMENT_KINDS)
+
 # Table, column, and the value of that column which refuses access.
 SWITCHES = (
     ("access_key", "enabled", False),

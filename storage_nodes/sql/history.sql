@@ -56,6 +56,17 @@ CREATE OR REPLACE FUNCTION history_is_in_doubt() RETURNS boolean LANGUAGE sql ST
                     WHERE c.state <> 'covered' AND d.state <> 'removed')
 $$;
 
+-- history_is_outdated: this database's access rules cannot be trusted. Without a journal as evidence,
+-- that takes the marks of two drives, so that one faulty drive does not stop the store.
+CREATE OR REPLACE FUNCTION history_is_outdated() RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT count(*) > 0 AND (count(c.journal_number) > 0 OR count(*) >= least(2, (
+                       SELECT count(*) FROM drive WHERE state <> 'removed')))
+              FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+             WHERE c.has_newer_rules AND d.state <> 'removed');
+END
+$$;
+
 -- history_is_compared: this server has compared itself with that drive, or with NULL with any.
 -- That is not asked of a database whose dispatchers have never compared anything.
 CREATE OR REPLACE FUNCTION history_is_compared(the_drive integer DEFAULT NULL) RETURNS boolean
@@ -83,9 +94,12 @@ BEGIN
         -- A virtual machine was reverted with its memory. It must not catch up with the marks.
         current := history_begin('start');
     END IF;
-    INSERT INTO drive_coverage AS known (drive_id, state, history, lineage)
+    INSERT INTO drive_coverage AS known (drive_id, state, history, lineage, has_newer_rules)
     SELECT d.id, verdict.state, current.id,
-           CASE WHEN verdict.state = 'ahead' THEN (s.mark ->> 'lineage')::uuid END
+           CASE WHEN verdict.state = 'ahead' THEN (s.mark ->> 'lineage')::uuid END,
+           -- Newer data that no recovery expected may be anything. A damaged mark has position 0.
+           CASE WHEN c.state <> 'covered' THEN c.has_newer_rules
+                WHEN verdict.state = 'ahead' THEN (s.mark ->> 'position')::bigint > 0 END
       FROM jsonb_to_recordset(seen) AS s (uuid uuid, mark jsonb, has_newer_journal boolean)
       JOIN drive d ON d.uuid = s.uuid LEFT JOIN drive_coverage c ON c.drive_id = d.id,
       LATERAL (SELECT CASE
@@ -94,7 +108,13 @@ BEGIN
           ELSE 'covered' END AS state) verdict
      WHERE verdict.state IS DISTINCT FROM c.state OR c.history IS DISTINCT FROM current.id
         ON CONFLICT (drive_id) DO UPDATE
-        SET state = excluded.state, history = excluded.history, lineage = excluded.lineage;
+        SET state = excluded.state, history = excluded.history, lineage = excluded.lineage,
+            has_newer_rules = excluded.has_newer_rules,
+            journal_number = CASE WHEN known.state <> 'covered' THEN known.journal_number END;
+    PERFORM owe('journal', 'examine:' || d.id)
+       FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+      WHERE c.state = 'ahead' AND c.has_newer_rules IS NULL AND c.journal_number IS NOT NULL
+        AND seen @> jsonb_build_array(jsonb_build_object('uuid', d.uuid));
 
     -- A transaction that is still open must not keep the marks behind those that have committed.
     SELECT xid::text::bigint INTO newest FROM change c

@@ -8,7 +8,8 @@ import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from botocore.exceptions import ClientError
+import requests
+from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.cluster.test_backup import ask, files
 from tests.support.accounts import client_for, patient_client
@@ -31,7 +32,22 @@ def works(store, key):
     return True
 
 
-def test_an_old_copy_of_the_database_collects_nothing_and_takes_the_newer_data_in():
+def first_answer(store, key):
+    once = {"retries": {"total_max_attempts": 1}}
+    client = client_for(store.access.endpoint, key["access_key"], key["secret_key"], **once)
+
+    def answer():
+        try:
+            return client.list_buckets()
+        except BotoCoreError:
+            return None
+        except ClientError as error:
+            return error.response["Error"]["Code"]
+
+    return wait_for(answer, "the gateway", within_s=180, tail=store.log_tail)
+
+
+def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_reconciled():
     with running_store(SMALL) as store:
         s3, data = patient_client(store), store.home / "postgresql"
         bodies = {name: os.urandom(size) for name, size in (("old", 900_000), ("tiny", 10))}
@@ -54,6 +70,16 @@ def test_an_old_copy_of_the_database_collects_nothing_and_takes_the_newer_data_i
         for file in shards:
             os.utime(file, (time.time() - 2 * 86_400,) * 2)
 
+        store.start(wait=False)
+        assert first_answer(store, key) == "OutdatedDatabase"
+        wait_for(lambda: "objstore reconcile" in (store.home / "runner.log").read_text(), "advice")
+        assert not store.is_ready()
+        console = requests.get(f"http://127.0.0.1:{store._ports[1]}/ui/login/", timeout=120)
+        assert (console.status_code, "objstore reconcile" in console.text) == (503, True)
+        assert "requests are refused" in store.command("status").stdout
+        store.stop()
+
+        store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "true")
         store.start()
         bodies["meanwhile"] = b"written to the old copy"
         s3.put_object(Bucket="kept", Key="meanwhile", Body=bodies["meanwhile"])
@@ -64,6 +90,7 @@ def test_an_old_copy_of_the_database_collects_nothing_and_takes_the_newer_data_i
         assert "already running" in store.command("reconcile").stderr
         store.stop()
 
+        store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "false")
         merged = store.manage_json("reconcile")["rolled_forward"]
 
         assert (merged["versions_added"], merged["versions_removed"]) == (2, 1)

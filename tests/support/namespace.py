@@ -44,6 +44,7 @@ class MemorySegments:
     """What the verbs ask of segments, with bytes in a dictionary."""
 
     is_database_full = False
+    is_database_outdated = False
 
     def __init__(self, lanes: Lanes) -> None:
         self._lanes = lanes

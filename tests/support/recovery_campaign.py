@@ -62,6 +62,8 @@ class RecoveryCampaign:
         self.cluster.wait_until_data_survives_a_host()
         survivor.kill()
         self.model.work(self.primary)
+        self.model.put(self.primary)
+        self.model.lock(self.primary)
         # Changes of the last seconds before a crash are only in the database.
         self.primary.manage("flush_journal")
         for host in others:
@@ -80,8 +82,17 @@ class RecoveryCampaign:
         with self.model.writing():
             for host in others:
                 host.start(wait=False)
-            self._settle()
-            wait_for(lambda: not self._status()["collection"]["drives_unverified"], "the drives")
+            self.primary = self.cluster.settled(len(self.cluster.hosts))
+            wait_for(
+                lambda: not self._status()["collection"]["drives_unverified"],
+                "the drives",
+                within_s=WITHIN_S,
+            )
+            if self.holds:
+                wait_for(lambda: self._status()["collection"]["refuses_requests"], "the refusal")
+                wait_for(lambda: not survivor.is_ready(), "the gateway to refuse requests")
+            else:
+                self._settle()
             self._collect()
             self._command(self.primary, "reconcile", "--yes")
 

@@ -16,7 +16,7 @@ from redis.exceptions import RedisError
 
 from objects.store import Store
 from objstore_core.base import namespace
-from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.errors import ConfigurationError, OutdatedDatabase, StoreError
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.base.wording import counted
 from objstore_core.tenants.keyring import keyring
@@ -77,6 +77,8 @@ class Readiness:
 
     async def storage_problem(self) -> str:
         """What keeps this process from the database, the secrets or enough drives; or nothing."""
+        if self._store.segments.is_database_outdated:
+            return OutdatedDatabase().message
         try:
             async with asyncio.timeout(self._answer_within_s):
                 default = policy(await self._store.ask(default_policy.current))

@@ -48,6 +48,7 @@ class Database:
     """PostgreSQL stores the metadata and the job queue."""
     url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
     allow_foreign_tables: bool = setting("false", "Create a new store's tables in a database that already holds those of another application.")
+    serve_outdated: bool = setting("false", "Serve requests although the database is older than the drives and may lack revocations or locks. Revoked keys then work until `objstore reconcile`.")
     shared_buffers: int = setting("auto", "Page cache of the embedded server. `auto` is a 16th of the machine's or container's memory, from 32 to 256 MiB, or a 128th if that is more. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_or_share_of_memory)
     reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is 1 GiB or a tenth of the disk, whichever is less.", kind=text.optional_size)
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)

@@ -35,7 +35,7 @@ from objstore_site.preparation import (
     schema,
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
-from storage_nodes.cluster import default_policy
+from storage_nodes.cluster import default_policy, holds
 from storage_nodes.policy import policy
 
 __all__ = ["ACTOR", "ADMIN", "Command"]
@@ -89,6 +89,8 @@ class Command(StoreCommand):
             )
         home.warnings.unlink(missing_ok=True)
         self._prepare_credentials(current, home)
+        if holds.refuses_requests():
+            return
         if current.cluster.default_buckets:
             default_buckets = import_module("objstore_site.declarations.default_buckets")
             _warn(home, default_buckets.create_missing(current))

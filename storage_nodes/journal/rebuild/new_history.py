@@ -41,9 +41,16 @@ ON CONFLICT (drive_id) DO UPDATE SET state = 'unverified', history = NULL,
     journal_number = excluded.journal_number
  WHERE known.state = 'covered'
 """
+# Drives that were ahead and are away now do not stop the store, unless they are examined again.
+_EXAMINE_AGAIN = """
+UPDATE drive_coverage SET has_newer_rules = NULL
+ WHERE state = 'ahead' AND drive_id NOT IN (SELECT id FROM drive WHERE uuid = ANY (%s))
+"""
 _LEFT_AHEAD = """
-INSERT INTO drive_coverage (drive_id, state) SELECT id, 'ahead' FROM drive WHERE uuid = ANY (%s)
-ON CONFLICT (drive_id) DO UPDATE SET state = 'ahead'
+INSERT INTO drive_coverage AS known (drive_id, state, has_newer_rules)
+SELECT id, 'ahead', true FROM drive WHERE uuid = ANY (%s)
+ON CONFLICT (drive_id) DO UPDATE
+SET state = 'ahead', has_newer_rules = coalesce(known.has_newer_rules, true)
 """
 # The journal knows that a segment is dead, but not whether its files were removed.
 _RETIRE_DEAD = """
@@ -115,6 +122,7 @@ def begin_history(
     connection.execute(_PRESENT, [[one.drive for one in accepted]])
     number = max([0, *numbers, *(row[0] for row in known)])
     connection.execute(_ABSENT, {"number": number, "present": present})
+    connection.execute(_EXAMINE_AGAIN, [present])
     connection.execute(_LEFT_AHEAD, [[one.drive for one in left_ahead]])
     connection.execute(_RETIRE_DEAD)
     connection.execute("SELECT history_begin(%s)", [cause])

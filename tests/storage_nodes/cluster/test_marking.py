@@ -61,6 +61,9 @@ class Watched:
     def may_collect(self):
         return self.rows.execute("SELECT may_collect()").fetchone()[0]
 
+    def is_outdated(self):
+        return self.rows.execute("SELECT history_is_outdated()").fetchone()[0]
+
     async def publish(self, number, name):
         file = await self.stores[number].create(name, purpose="shard", header=b"x")
         await file.publish()
@@ -129,11 +132,27 @@ async def test_one_drive_that_is_ahead_holds_removals_on_all(node, rows, newer):
         await it.until(is_the_other_advanced, True)
 
         assert it.states() == ["ahead", "covered"]
+        assert not it.is_outdated()
         assert not it.may_collect()
         assert await it.removable() == [False, False]
         with pytest.raises(RemovalHeld):
             await it.stores[1].trash(SHARD)
         assert (node.paths[0] / history_mark.FILE).read_text() == content
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+async def test_two_newer_marks_stop_the_store_and_damaged_ones_do_not(node, rows, is_damaged):
+    content = "{" if is_damaged else json.dumps({"history": str(uuid4()), "position": 9})
+    async with watched(node, rows) as it:
+        (node.paths[1] / history_mark.FILE).write_text(content)
+        await it.restart(content)
+
+        async def states():
+            return it.states()
+
+        await it.until(states, ["ahead", "ahead"])
+
+        assert it.is_outdated() != is_damaged
 
 
 @pytest.mark.parametrize(("number", "state"), [(5, "covered"), (6, "ahead")])
@@ -151,6 +170,9 @@ async def test_a_drive_that_a_recovery_missed_is_judged_by_its_journal_too(
         await it.until(it.removable, [state == "covered"] * 2)
 
         assert it.states() == [state, "covered"]
+        assert not it.is_outdated()
+        examinations = rows.execute("SELECT FROM job WHERE subject LIKE 'examine:%'").rowcount
+        assert examinations == (state == "ahead")
 
 
 def test_a_mark_of_version_1_is_read(tmp_path):

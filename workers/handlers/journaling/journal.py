@@ -21,6 +21,7 @@ from collections.abc import Callable, Coroutine, Generator, Iterator
 from concurrent.futures import wait
 from dataclasses import dataclass
 from datetime import timedelta
+from importlib import import_module
 from typing import Any, TypeVar
 
 from objstore_core.base import clock
@@ -48,6 +49,7 @@ Result = TypeVar("Result")
 
 SNAPSHOT = "snapshot"
 TEND = "tend"
+EXAMINE = "examine:"
 # Changes of one file, and their bytes, of which a worker holds three times as many. What is more
 # goes into the next.
 MOST_CHANGES = 20_000
@@ -89,6 +91,10 @@ class Batch:
 @handles(JOURNAL)
 def journal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Copy what is new; or take a snapshot."""
+    if subject.startswith(EXAMINE):
+        returned_drive = import_module("workers.handlers.journaling.returned_drive")
+        yield from returned_drive.examine(int(subject.removeprefix(EXAMINE)), cursor)
+        return
     here = storage()
     if not holds.is_compared():
         # An old copy of the database would continue the lineage of the newer one.

@@ -1,0 +1,102 @@
+"""Which changes in the journal of a returning drive stop the store."""
+
+import json
+from uuid import UUID
+
+import pytest
+
+from buckets import control
+from objstore_core.tenants import accounts
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import files
+from storage_nodes.journal.format import START, Encoder, JournalHeader
+from workers.handlers.journaling import returned_drive
+from workers.helpers.storage import run
+
+KNOWN, XID = 5, 100
+OURS, THEIRS = "our-bucket-id", str(UUID(int=1))
+PUT = {"kind": "put", "bucket": OURS, "body": {}}
+
+
+def row(table, operation, **columns):
+    body = {"table": table, "operation": operation, "row": columns}
+    return {"kind": "configuration", "body": body}
+
+
+def amend(column, bucket=OURS):
+    return {"kind": "amend", "bucket": bucket, "body": {"set": {column: None}}}
+
+
+class Returned:
+    def __init__(self, store, bucket):
+        self.store, self.bucket = store, bucket
+
+    def write(self, number, change=PUT, kind="jrn"):
+        ids = {"cluster": UUID(int=2), "lineage": UUID(int=3)}
+        encoder = Encoder(JournalHeader(kind=kind, number=number, after=START, **ids))
+        payload = json.dumps(change).replace(OURS, str(self.bucket.id)).encode()
+        pieces = [encoder.head(), encoder.entry(XID + number, 1, payload), encoder.foot()]
+        run(files.write({0: self.store}, [0], JournalName(number, 1, kind), pieces))
+
+    def stops_the_store(self, reached=0):
+        """The job is interrupted after each step."""
+        cursor = 0
+        while True:
+            try:
+                cursor = next(returned_drive._search(self.store, KNOWN, reached, cursor)).cursor
+            except StopIteration as end:
+                return end.value
+
+
+@pytest.fixture
+def returned(drives):
+    tenant = accounts.create_tenant("returned").tenant
+    bucket = control.create(tenant.id, "returned", region="r", documents={})
+    return Returned(next(iter(drives.everything.values())), bucket)
+
+
+@pytest.mark.parametrize(
+    ("change", "stops"),
+    [
+        (PUT, False),
+        (amend("tags"), False),
+        (amend("acl"), True),
+        (amend("lock_hold"), True),
+        (amend("acl", THEIRS), False),
+        (row("access_key", "insert"), False),
+        (row("access_key", "update"), True),
+        (row("api_token", "delete"), True),
+        (row("iam_policy", "insert"), True),
+        (row("tenant", "update"), True),
+        (row("job_family", "update"), False),
+        (row("bucket", "delete", id=OURS), True),
+        (row("bucket_document", "insert", kind="policy", bucket_id=OURS), True),
+        (row("bucket_document", "insert", kind="policy", bucket_id=THEIRS), False),
+        (row("bucket_document", "insert", kind="cors", bucket_id=OURS), False),
+    ],
+)
+def test_only_what_may_restrict_access_counts(returned, change, stops):
+    returned.write(KNOWN + 1)
+    returned.write(KNOWN + 2, change)
+
+    assert returned.stops_the_store() == stops
+
+
+def test_changes_that_the_database_has_do_not_count(returned):
+    for number in (KNOWN, KNOWN + 1):
+        assert not returned.stops_the_store()
+        returned.write(number, row("access_key", "delete"))
+
+    assert returned.stops_the_store()
+    assert not returned.stops_the_store(reached=XID + KNOWN + 1)
+
+
+def test_changes_that_were_trimmed_may_be_anything(returned):
+    returned.write(KNOWN + 5, kind="snap")
+    returned.write(KNOWN + 6)
+    assert not returned.stops_the_store()
+
+    returned.write(KNOWN + 7, kind="snap")
+
+    assert returned.stops_the_store()
+    assert not returned.stops_the_store(reached=XID + KNOWN + 6)

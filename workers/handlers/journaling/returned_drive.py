@@ -1,0 +1,77 @@
+"""Examines a drive that was away during a recovery, and has returned with newer data.
+
+The store goes on serving unless that data has access rules or locks. Every health check that sees
+the drive queues the job, until there is a verdict.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Generator, Iterator
+from functools import cache
+
+from buckets.models import Bucket
+from objstore_core.base.config import config
+from objstore_core.base.errors import OutdatedDatabase, StoreError
+from objstore_core.jobs.step import Step
+from storage_nodes.journal import newer_rules
+from storage_nodes.models import DatabaseHistory, Drive, DriveCoverage
+from storage_nodes.node.keyfile import load
+from storage_nodes.stores.base import ShardStore
+from storage_nodes.stores.http import HttpNode, HttpShardStore
+from workers.helpers.storage import run
+
+log = logging.getLogger(__name__)
+_TIMEOUT_S = 30.0
+
+
+def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
+    """The cursor is the number of the last file that was read."""
+    undecided = DriveCoverage.objects.filter(
+        pk=drive_id, state=DriveCoverage.State.AHEAD, has_newer_rules=None
+    )
+    if (row := undecided.first()) is None or row.journal_number is None:
+        return
+    drive = row.drive
+    # The inventory has no route to a drive that was marked as gone during its absence.
+    secret = load(config().nodes.key_file).secret
+    node = HttpNode(drive.node.address, secret=secret, timeout_s=_TIMEOUT_S)
+    try:
+        store, reached = HttpShardStore(drive.uuid, node), _reached(node, drive)
+        found = yield from _search(store, row.journal_number, reached, cursor or 0)
+    except StoreError as error:
+        log.warning("Failed to examine a drive", extra={"drive": drive_id, "why": str(error)})
+        return
+    finally:
+        run(node.close())
+    undecided.update(has_newer_rules=found)
+    if found:
+        log.error(OutdatedDatabase().message, extra={"drive": drive_id})
+
+
+def _reached(node: HttpNode, drive: Drive) -> int:
+    """How far the database contains the drive's history, perhaps by a merge from another host."""
+    lines = run(node.drives(drive.node.name))["drives"]
+    marks = [line.get("mark") for line in lines if line["uuid"] == str(drive.uuid)]
+    history = DatabaseHistory.objects.filter(pk__in=[one["history"] for one in marks if one])
+    return max(history.values_list("position", flat=True), default=0)
+
+
+def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator[Step, None, bool]:
+    @cache
+    def has_bucket(bucket_id: str) -> bool:
+        return Bucket.objects.filter(pk=bucket_id).exists()
+
+    files = run(newer_rules.unknown_files(store, known))
+    lacks_beginning = not done and newer_rules.are_trimmed(files, known)
+    for name in files:
+        if name.kind != "jrn" or name.number <= done:
+            continue
+        for entry in run(newer_rules.entries_of(store, name)):
+            if entry.xid <= reached:
+                lacks_beginning = False
+            elif lacks_beginning or newer_rules.may_restrict(entry, has_bucket):
+                return True
+        if not lacks_beginning:
+            yield Step(done=name.number - known, cursor=name.number)
+    return lacks_beginning
