@@ -175,7 +175,7 @@ class Resync(models.Model):
 
 
 class Tombstone(models.Model):
-    """A replica that was deleted here. It is kept as long as the bucket (sql/replica.sql).
+    """A replicated version that was deleted here, kept as long as the bucket (sql/replica.sql).
 
     A delete that was sent to another objstore has one too, with the link's id in the digest.
     """

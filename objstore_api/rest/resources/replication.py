@@ -84,6 +84,10 @@ class ComparisonSerializer(Shape):
     everything = serializers.BooleanField(
         default=False, help_text="Include replicas and older objects."
     )
+    undelete = serializers.BooleanField(
+        required=False,
+        help_text="With `repair` and `everything`, send replicas that the destination deleted too.",
+    )
     jobs = serializers.ListField(child=serializers.UUIDField(), read_only=True)
 
 

@@ -34,7 +34,13 @@ async def of_bucket(store: Store, who: Requester, bucket_name: str) -> QuerySet[
 
 
 async def verify_bucket(
-    store: Store, who: Requester, bucket_name: str, *, repair: bool, everything: bool
+    store: Store,
+    who: Requester,
+    bucket_name: str,
+    *,
+    repair: bool,
+    everything: bool,
+    undelete: bool = False,
 ) -> list[Job]:
     """`verify` each of the bucket's links."""
     found, bucket = await authorize_listing(store, who, "VerifyReplication", bucket_name)
@@ -47,7 +53,12 @@ async def verify_bucket(
     def queue() -> list[Job]:
         return [
             verify(
-                link, repair=repair, everything=everything, actor=actor_of(found), user_id=user_id
+                link,
+                repair=repair,
+                everything=everything,
+                undelete=undelete,
+                actor=actor_of(found),
+                user_id=user_id,
             )
             for link in all_links().filter(bucket_id=bucket.id)
         ]

@@ -27,6 +27,7 @@ from objstore_features.replication.transfers import backlog
 from objstore_features.replication.transfers.changes import Change
 
 KEYS_PER_STEP = 200
+REPAIR_MODES = ("repair", "undelete")
 
 _PUTS = (Transfer.Action.PUT, Transfer.Action.REPAIR, Transfer.Action.REORDER)
 _EXPIRED = """
@@ -42,7 +43,10 @@ _QUEUE = """
 
 
 class Comparison:
-    """`mode` is compare or repair. A repair undoes deletes at the destination.
+    """`mode` is compare, repair or undelete.
+
+    A repair undoes the destination's deletes of versions that were written here. Only undelete also
+    undoes those of versions that are replicas here, whose original may have been deleted.
 
     A version is expected there if the rules selected it for the link, or with `everything` if they
     match it now. Nothing is ever deleted: what only the destination has is reported as `extra`.
@@ -80,7 +84,7 @@ class Comparison:
             self._load([entry for _, ours, _ in step for entry in ours])
             for _, ours, theirs in step:
                 compare(ours, theirs)
-            if self._mode == "repair":
+            if self._mode in REPAIR_MODES:
                 self._drop_denied()
                 self._queue()
             self._needed.clear()
@@ -167,7 +171,9 @@ class Comparison:
         has_just_arrived = (
             is_pending and entry.id in self._selected and entry.id not in self._queued
         )
-        if self._target.keeps_identity or not has_just_arrived:  # a plain server would get it twice
+        if entry.status == REPLICA and self._target.keeps_identity and self._mode != "undelete":
+            self._needed[entry] = Transfer.Action.PUT  # which a tombstone stops
+        elif self._target.keeps_identity or not has_just_arrived:  # else it would arrive twice
             self._needed[entry] = Transfer.Action.REPAIR
 
     def _found(self, problem: str, entry: Entry, action: str | None = None) -> None:

@@ -166,7 +166,10 @@ BEGIN
     IF is_expired AND OLD.is_marker AND OLD.is_latest THEN
         PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, jsonb_build_object(
             'id', identity, 'last_modified', OLD.last_modified, 'ordinal', coalesce(OLD.ordinal, 0)));
-    ELSIF OLD.replication = 'REPLICA' OR OLD.ordinal IS NOT NULL THEN
+    ELSIF OLD.replication = 'REPLICA' OR OLD.ordinal IS NOT NULL OR EXISTS (
+        -- A repair at a destination could send the replica back.
+        SELECT FROM replication_selection WHERE version_id = OLD.id AND NOT is_plain_link(link_id)
+    ) THEN
         PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, NULL);
     END IF;
     DELETE FROM replication_selection WHERE version_id = OLD.id;

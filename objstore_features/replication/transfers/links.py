@@ -61,6 +61,7 @@ def verify(
     *,
     repair: bool = False,
     everything: bool = False,
+    undelete: bool = False,
     actor: str,
     user_id: UUID | None = None,
     since: datetime | None = None,
@@ -69,8 +70,11 @@ def verify(
 
     Of those, a repair sends only what the user `user_id` may replicate, if one is given.
     `since` leaves out the versions that were written before that second.
+    With `undelete`, a replica is sent even if the destination has deleted that version.
     """
-    mode = "repair" if repair else "compare"
+    if undelete and not (repair and everything):
+        raise InvalidArgument("Only a repair of all versions can undelete.", field="undelete")
+    mode = "undelete" if undelete else "repair" if repair else "compare"
     # A worker of an earlier release does not know this mode, and so repairs nothing.
     mode += f"@{int(since.timestamp())}" if since else ""
     with transaction.atomic():
@@ -83,6 +87,7 @@ def verify(
             link.bucket.name,
             destination=link.destination,
             repair=repair,
+            undelete=undelete,
             tenant_id=link.bucket.tenant_id,
         )
         return Job.objects.get(family=REPLICATION_VERIFY.name, key=subject)

@@ -251,6 +251,25 @@ def test_a_repair_since_a_time_returns_lost_versions_and_no_older_deleted_ones(a
     assert [row[0] for row in state(pair.target)] == ["lost"]
 
 
+def test_a_repair_returns_a_deleted_original_only_when_asked_to_undelete(api, s3, front):
+    pair = Pair(api, s3, front)
+    link(api, pair.target, (pair.source, {}))
+    pair.put_there("deleted")
+    deleted = versions(pair.target).get()
+    s3.delete_object(Bucket=pair.target, Key=deleted.key, VersionId=deleted.id.hex)
+    pair.save()
+    pair.put_there("lost")
+    pair.go_back()
+    path = f"buckets/{pair.source}/replication/verify"
+
+    api.post(path, {"undelete": True}, expect=400)
+    for more, keys in (({}, ["lost"]), ({"undelete": True}, ["deleted", "lost"])):
+        api.post(path, {"repair": True, "everything": True, **more}, expect=202)
+        run(pair.source)
+        assert [row[0] for row in state(pair.target)] == keys
+        assert not pair.link.transfer_set.exists()
+
+
 @pytest.mark.parametrize("since", ["yesterday", "2999-01-01", "1969-12-31"])
 def test_a_time_that_would_compare_nothing_or_everything_is_refused(since):
     with pytest.raises(CommandError, match="expected a past time"):

@@ -17,7 +17,7 @@ from objstore_features.replication.errors import Refused, Unavailable, reason_of
 from objstore_features.replication.formats.inventory import Report
 from objstore_features.replication.models import Link, Resync
 from objstore_features.replication.sending import admission, sender
-from objstore_features.replication.sending.compare import Comparison
+from objstore_features.replication.sending.compare import REPAIR_MODES, Comparison
 from objstore_features.replication.transfers import backlog
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -51,5 +51,5 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
     except (AccessDenied, Refused, Unavailable) as error:
         raise GiveUp(reason_of(error)) from error
     Link.objects.filter(id=link.id).update(
-        report={"at": clock.now().isoformat(), "repair": mode == "repair", **asdict(report)}
+        report={"at": clock.now().isoformat(), "repair": mode in REPAIR_MODES, **asdict(report)}
     )

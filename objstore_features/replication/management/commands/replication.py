@@ -29,6 +29,11 @@ class Command(NounCommand):
             "--all", action="store_true", help="Include replicas, and objects older than the rules."
         )
         verify.add_argument(
+            "--undelete",
+            action="store_true",
+            help="With --repair --all, send replicas that the destination has deleted too.",
+        )
+        verify.add_argument(
             "--since",
             metavar="TIME",
             type=_past_time,
@@ -59,6 +64,7 @@ class Command(NounCommand):
                     link,
                     repair=options["repair"],
                     everything=options["all"],
+                    undelete=options["undelete"],
                     since=options["since"],
                     actor=ACTOR,
                 )
