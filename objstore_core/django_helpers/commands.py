@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import math
+import sys
 from argparse import SUPPRESS, ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -97,6 +98,18 @@ class NounCommand(StoreCommand):
         """Run the verb in this process."""
         answer = options["does"](options)
         return to_json(answer) if options["json"] else to_text(answer)
+
+    def can_ask(self, options: Options) -> bool:
+        """Whether a person is there to answer. A program is never asked."""
+        streams = (sys.stdin, self.stdout, self.stderr)
+        return not options["json"] and all(one and one.isatty() for one in streams)
+
+    def confirm(self, risk: str) -> None:
+        """After `can_ask`. Raises `CommandError` unless the answer is yes."""
+        self.stderr.write(f"{risk}\nContinue? [y/N] ", ending="")
+        self.stderr.flush()
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise CommandError("Nothing was changed.")
 
     def parser_of(self, verb: str) -> ArgumentParser:
         """The parser of a verb that has been declared."""

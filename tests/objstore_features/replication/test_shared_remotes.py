@@ -4,7 +4,7 @@ import json
 from io import StringIO
 
 import pytest
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest
@@ -12,6 +12,7 @@ from objstore_features.events.models import EventTarget
 from objstore_features.replication.models import Link, Remote
 from objstore_features.replication.peers import claims, remotes
 from objstore_site.hosts import sharing
+from tests.support.commands import run_on_terminal
 from tests.support.in_process.replicating import link
 
 
@@ -100,3 +101,26 @@ def test_registering_for_all_tenants_warns_and_doctor_lists_it(operator, is_shar
         assert json.loads(out.getvalue())["name"] == f"cli-{noun}"
         assert errors.getvalue().startswith("Warning: Every tenant may") == is_shared
         assert (f"cli-{noun}" in problems()) == is_shared
+
+
+@pytest.mark.parametrize(
+    ("model", "noun", "flags", "change"),
+    [
+        (Remote, "remote", "--endpoint=http://a.invalid --access-key=k --secret-key=s", ["set"]),
+        (EventTarget, "events", "--url=http://hook.invalid", ["add", "--update"]),
+    ],
+)
+def test_a_person_must_agree_to_sharing(api, model, noun, flags, change):
+    command = (noun, "add", *flags.split())
+    for typed in ("", "\n", "no\n"):
+        with pytest.raises(CommandError, match="Nothing was changed"):
+            run_on_terminal(*command, "refused", typed=typed)
+    assert not model.objects.filter(name="refused").exists()
+
+    run_on_terminal(*command, "agreed", typed="y\n")
+    run_on_terminal(*command, "explicit", "--all-tenants")
+    run_on_terminal(*command, "scripted", "--json")
+    run_on_terminal(*command, "own", "--tenant", api.tenant.name)
+    for more, tenant_id in (([], api.tenant.id), (["--all-tenants"], None)):
+        run_on_terminal(noun, *change, "own", *flags.split(), *more)
+        assert model.objects.get(name="own").tenant_id == tenant_id

@@ -61,7 +61,13 @@ class Command(NounCommand):
         add.add_argument("--stream", help=f"The Redis stream; default {Destination.stream}.")
         add.add_argument("--task", help="The name of the Celery task.")
         add.add_argument("--queue", help=f"The Celery queue; default {Destination.queue}.")
-        add.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
+        users = add.add_mutually_exclusive_group()
+        users.add_argument("--tenant", help="Only this tenant may use it.")
+        users.add_argument(
+            "--all-tenants",
+            action="store_true",
+            help="Every tenant may use it. A new one's default, after asking on a terminal.",
+        )
         add.add_argument(
             "--update", action="store_true", help="Redefine a target, keeping its queue."
         )
@@ -87,6 +93,10 @@ class Command(NounCommand):
         for name, option in OPTIONS.items():
             if option.is_file and name in given:
                 given[name] = read_option(name, given[name])
+        is_decided = options["tenant"] or options["all_tenants"] or options["update"]
+        if not is_decided and self.can_ask(options):
+            risk = targets.sharing_warning(EventTarget(name=options["name"]))
+            self.confirm(f"{risk} Use --tenant to limit it.")
         target, secret = targets.add(
             options["name"],
             options["kind"],
@@ -96,6 +106,8 @@ class Command(NounCommand):
             update=options["update"],
             actor=ACTOR,
         )
+        if options["all_tenants"] and target.tenant_id:
+            target = targets.change(target.name, tenant="", actor=ACTOR)
         if warning := targets.sharing_warning(target):
             self.stderr.write(f"Warning: {warning} Use --tenant to limit it.")
         return {"name": target.name, "arn": target.arn, "secret": secret or None}

@@ -9,7 +9,7 @@ from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Op
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers import remotes
 
-_SETTINGS = ("endpoint", "access_key", "secret_key", "region", "tenant", "bandwidth")
+_SETTINGS = ("endpoint", "access_key", "secret_key", "region", "tenant", "all_tenants", "bandwidth")
 
 
 class Command(NounCommand):
@@ -47,7 +47,13 @@ class Command(NounCommand):
             verb.add_argument(
                 "--region", help="The region of a plain S3 server; default us-east-1."
             )
-            verb.add_argument("--tenant", help="Only this tenant may use it; default: all tenants.")
+            users = verb.add_mutually_exclusive_group()
+            users.add_argument("--tenant", help="Only this tenant may use it.")
+            users.add_argument(
+                "--all-tenants",
+                action="store_true",
+                help="Every tenant may use it. A new one's default, after asking on a terminal.",
+            )
             verb.add_argument(
                 "--bandwidth",
                 type=bandwidth,
@@ -58,6 +64,9 @@ class Command(NounCommand):
         return [remotes.describe(remote) for remote in Remote.objects.order_by("name")]
 
     def add(self, options: Options) -> Answer:
+        if not (options["tenant"] or options["all_tenants"]) and self.can_ask(options):
+            warning = remotes.sharing_warning(Remote(name=options["name"]))
+            self.confirm(f"{warning} Use --tenant to limit it.")
         return self._saved(remotes.add(options["name"], **_settings(options)))
 
     def change(self, options: Options) -> Answer:
