@@ -67,6 +67,16 @@ def promote(
     }
 
 
+def unheard_cells() -> list[str]:
+    """The cells that do not answer, unless the directory can hand over all its changes."""
+    here = membership.require()
+    seen = terms.exchange_with(here, here.others)
+    here = membership.require()
+    if here.directory in seen or (here.is_directory and not here.is_rejoining):
+        return []
+    return [cell for cell in here.others if cell not in seen]
+
+
 @operation
 def step_down(term: int, to: str) -> dict[str, Any]:
     answer = terms.exchange_terms(term, to)

@@ -48,7 +48,9 @@ class Command(NounCommand):
         _own_options(join)
         self.verb("status", self.status, "Show the cells, this cell's mirrors, and problems.")
         self._set_verb()
-        self.verb("promote", self.promote, "Move the directory to this cell.")
+        self.verb("promote", self.promote, "Move the directory to this cell.").add_argument(
+            "--yes", action="store_true", help="Do not ask on a terminal if changes may be missing."
+        )
         self._failover_verbs()
         self.verb("rotate-secret", self.rotate_secret, "Replace the secret that the cells share.")
         self.verb("dismiss", self.dismiss, "Clear this cell's notices of conflicts and failovers.")
@@ -171,6 +173,11 @@ class Command(NounCommand):
         return self.status(options)
 
     def promote(self, options: Options) -> Answer:
+        if not options["yes"] and self.can_ask(options) and (silent := promotion.unheard_cells()):
+            self.confirm(
+                f"No answer from: {', '.join(silent)}. Revocations that only those cells have will"
+                " not apply here, and a directory that is only cut off keeps accepting changes."
+            )
         outcome = promotion.promote(ACTOR)
         self._warn(outcome["cells_behind"])
         if not outcome["is_handed_over"]:
