@@ -45,8 +45,8 @@ def declare(command: NounCommand) -> None:
     )
     remove.add_argument(
         "--rotate-password",
-        action="store_true",
-        help="then replace the cluster's password, which the removed host knows",
+        action=argparse.BooleanOptionalAction,
+        help="then replace the cluster's password, which the host knows; default: if possible",
     )
     maintenance.declare(command)
     command.verb(
@@ -136,15 +136,19 @@ def _enable_ha(options: Options) -> Answer:
 
 def _remove_host(command: NounCommand, options: Options) -> Answer:
     name = options["host"].strip()
-    site, rotates = Site.of(config()), options["rotate_password"]
-    if rotates:
+    site, wanted, rotates = Site.of(config()), options["rotate_password"], False
+    if wanted is not False:
         try:
-            site = cluster_password.prepare(site, _say, leaving=name)
+            site, rotates = cluster_password.prepare(site, _say, leaving=name), True
         except InvalidRequest as error:
-            raise CommandError(
-                f"Nothing was removed, because the password cannot be rotated. {error.message} To"
-                " remove the host now, leave out --rotate-password."
-            ) from None
+            if wanted:
+                raise CommandError(
+                    f"Nothing was removed, because the password cannot be rotated. {error.message}"
+                    " To remove the host now, leave out --rotate-password."
+                ) from None
+            tell = command.confirm if command.can_ask(options) else _say
+            tell(f"The host will keep its access to the database. {error.message}")
+            site = Site.of(config())  # an interrupted rotation may have moved on
     removed = removal.remove_host(
         site, name, force=options["force"], wait=wait_with_progress, actor=ACTOR
     )

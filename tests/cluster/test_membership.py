@@ -156,7 +156,7 @@ def test_a_host_in_a_third_zone_takes_a_seat_and_hosts_are_removed(cluster):
     )
     assert cluster.settled() is first
 
-    third.command("cluster", "remove-host", first.name, within_s=400).check_returncode()
+    third.command("cluster", "remove-host", first.name, within_s=1200).check_returncode()
     wait_for(lambda: not first.has_runner(), "the removed host to stop")
     assert "was removed" in (first.home / "runner.log").read_text()
     wait_for(lambda: members() == {second.name, third.name, fourth.name}, "the client's return")
@@ -165,7 +165,7 @@ def test_a_host_in_a_third_zone_takes_a_seat_and_hosts_are_removed(cluster):
     lost, left = (host for host in (second, third, fourth) if host is not primary)
     lost.kill()
     wait_for(lambda: lost.name not in primary.view.up, "the host to be down")
-    primary.manage("cluster", "remove-host", lost.address)
+    primary.manage("cluster", "remove-host", lost.address, "--no-rotate-password")
     assert cluster.settled(2) is primary
     assert drives_in_use(primary) == sorted([primary.name, left.name])
     assert_holds(cluster, left, "before")

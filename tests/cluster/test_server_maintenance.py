@@ -52,7 +52,7 @@ def test_a_cluster_is_upgraded_and_rotates_its_password_when_a_host_is_removed()
         third.kill()
         wait_for(lambda: third.name not in first.view.up, "the host to be down")
         assert "is down" in second.command("cluster", "rotate-password").stderr
-        second.manage("cluster", "remove-host", third.name, "--force")
+        second.manage("cluster", "remove-host", third.name, "--force", "--no-rotate-password")
         cluster.settled(2)
 
         def rotate():
@@ -68,6 +68,6 @@ def test_a_cluster_is_upgraded_and_rotates_its_password_when_a_host_is_removed()
         known = membership.read(second.home).password
         second.kill()
         wait_for(lambda: second.name not in first.view.up, "the host to be down")
-        removal = ("cluster", "remove-host", second.name, "--force", "--rotate-password")
+        removal = ("cluster", "remove-host", second.name, "--force")
         first.command(*removal, within_s=1200).check_returncode()
         assert membership.read(first.home).password != known

@@ -22,6 +22,7 @@ from objstore_site.failover.rotation import Stage, Step
 from objstore_site.hosts import commands, joining, maintenance, membership
 from objstore_site.keys import cluster_password
 from objstore_site.local.waiting import NotInTime
+from tests.support.commands import run_on_terminal
 
 NEW, NAMES = "cd" * 24, ("node-1", "b", "c")
 
@@ -202,6 +203,21 @@ def test_a_removal_is_reported_when_its_rotation_fails(cluster, monkeypatch, err
     assert json.loads(output.getvalue()) == {"host": "c", "drives": [7], "password_rotated": False}
 
 
+def test_a_removal_rotates_the_password_by_default(cluster):
+    assert json.loads(run("remove-host", "c", "--json"))["password_rotated"] is True
+    assert cluster.is_rotated()
+    assert cluster.password_of("c") != cluster.database_password
+
+
+def test_a_person_must_agree_to_a_removal_that_cannot_rotate(cluster):
+    cluster.down = {"b"}
+    with pytest.raises(CommandError, match="Nothing was changed"):
+        run_on_terminal("cluster", "remove-host", "c")
+    assert cluster.roster.find("c")
+    assert "b is down" in run_on_terminal("cluster", "remove-host", "c", typed="y\n")
+    assert not cluster.roster.find("c")
+
+
 def test_a_refused_rotation_says_that_nothing_was_removed(cluster):
     cluster.down = {"b", "c"}
     with pytest.raises(CommandError, match=r"Nothing was removed.*b is down.*leave out"):
@@ -220,6 +236,8 @@ def test_a_refused_rotation_says_that_nothing_was_removed(cluster):
 def test_a_removal_says_how_to_lock_the_host_out(cluster, capsys, changes, remedy):
     home = cluster.config.home
     membership.write(home, replace(membership.read(home), **changes))
+    cluster.down = {"b"}
     assert remedy in run("remove-host", "c")
-    assert json.loads(run("remove-host", "b", "--json"))["password_rotated"] is False
+    answer = run("remove-host", "b", "--no-rotate-password", "--json")
+    assert json.loads(answer)["password_rotated"] is False
     assert remedy in capsys.readouterr().err
