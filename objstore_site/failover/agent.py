@@ -243,7 +243,9 @@ class Agent:
         async with self._changing:
             if self.is_coordinator:
                 await self._finish_password_change()
-                await succession.vouch(self._etcd, self._keys or {}, self.site, self.roster)
+                await succession.vouch(
+                    self._etcd, self._keys or {}, self.site, self.roster, self._state.standbys
+                )
                 await self._coordinate()
                 await self._update_defaults()
 

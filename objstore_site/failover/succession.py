@@ -9,28 +9,39 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore_site.failover import strictness
 from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry, Etcd
-from objstore_site.failover.reports import Report
+from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.selection import MEMBERS
 from objstore_site.failover.site import Site
 
 log = logging.getLogger("objstore_site.ha.guards")
 
+# PostgreSQL cuts a longer `application_name` short.
+_NAME_LENGTH = 63
 
-async def vouch(etcd: Etcd, keys: Mapping[str, Entry], site: Site, roster: Roster) -> None:
+
+async def vouch(
+    etcd: Etcd, keys: Mapping[str, Entry], site: Site, roster: Roster, standbys: Iterable[Standby]
+) -> None:
     """On the primary: say that its commits always wait, once a standby has all earlier ones.
 
-    An anchor takes the promise back, and a primary of an earlier release never makes it.
+    An anchor takes the promise back, and a primary of an earlier release never makes it. It is
+    also taken back if a replication client that is no member confirms commits, as any may while
+    Patroni names no standby.
     """
     sync, record = _parsed(keys, SYNC), keys.get(STRICT, Entry(b"", 0))
     has_voter = sync.get("leader") == site.name and sync.get("sync_standby")
-    if roster.anchor:
+    confirming = {one.name for one in standbys if one.is_synchronous}
+    strangers = confirming - {host.name[:_NAME_LENGTH] for host in roster.members}
+    if roster.anchor or strangers:
         if record.revision:
+            if strangers:
+                log.warning("Clients that are no members confirm commits: %s", sorted(strangers))
             await etcd.swap(STRICT, record.revision, None)
     elif has_voter and record.value.decode() != site.name and strictness.is_enforced(site):
         await etcd.swap(STRICT, record.revision, site.name.encode())

@@ -2,11 +2,12 @@
 
 import json
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
 from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry
-from objstore_site.failover.reports import Report
+from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.succession import restore_voters, vouch
 
@@ -89,5 +90,22 @@ async def test_a_primary_vouches_once_it_has_a_voter_and_never_as_the_anchor(
 
     keys = {SYNC: Entry(sync.encode(), 7), STRICT: Entry(record.encode(), 7)}
     roster = Roster(is_ha=True, anchor=anchor, hosts=())
-    await vouch(Etcd(), keys, SimpleNamespace(name="a"), roster)
+    await vouch(Etcd(), keys, SimpleNamespace(name="a"), roster, ())
     assert values == written
+
+
+@pytest.mark.parametrize(
+    ("name", "confirms", "is_taken_back"),
+    [("b", True, False), ("pg_receivewal", False, False), ("pg_receivewal", True, True)],
+)
+async def test_a_primary_stops_vouching_if_a_stranger_confirms_commits(
+    name, confirms, is_taken_back
+):
+    hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
+    keys = {key: Entry(text.encode(), 7) for key, text in KEYS.items()}
+    client = Standby(name=name, is_streaming=True, is_synchronous=confirms, lag_bytes=0, lag_s=0)
+    etcd, roster = mock.AsyncMock(), Roster(is_ha=True, anchor="", hosts=hosts)
+
+    await vouch(etcd, keys, SimpleNamespace(name="a"), roster, [client])
+
+    assert etcd.swap.await_args_list == [mock.call(STRICT, 7, None)] * is_taken_back
