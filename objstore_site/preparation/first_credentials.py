@@ -11,6 +11,7 @@ from objstore_core.base.config import Config
 from objstore_core.tenants import accounts, tokens
 from objstore_core.tenants import credentials as keys
 from objstore_core.tenants.models import AccessKey, Role, Tenant
+from objstore_features.namespace.models import Namespace
 from objstore_site.local import credentials
 from objstore_site.local.home import Home
 
@@ -32,6 +33,8 @@ def complete(current: Config, known: dict[str, str], access_key: str, secret_key
         "admin_password": password,
         "admin_password_hash": hashed,
     }
+    if given := current.cluster.access_key or known.get("given_access_key"):
+        wanted["given_access_key"] = given
     if wanted != known:
         credentials.write(Home(current.home).credentials, wanted)
 
@@ -39,7 +42,8 @@ def complete(current: Config, known: dict[str, str], access_key: str, secret_key
 def first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
     """The root key of the first tenant: the given one, the one told before or its successor.
 
-    Empty when that is served no more: an operator's decision is not undone.
+    Empty when that is served no more: an operator's decision is not undone. A given key replaces
+    the one that this home had before.
     """
     given, told = current.cluster, known.get("access_key")
     if not Tenant.objects.filter(name=given.tenant).exists():
@@ -56,7 +60,18 @@ def first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
         key_id, secret = given.access_key or told or None, given.secret_key or None
         told = keys.ensure(root, ACTOR, key_id=key_id, secret=secret).access_key
     served = keys.present(root, told)
+    if given.access_key and (former := _former_key(known)):
+        replaced = keys.present(root, former)
+        if replaced and replaced.access_key != (served and served.access_key):
+            keys.delete(replaced.access_key, ACTOR)
     return (served.access_key, served.secret_key) if served else ("", "")
+
+
+def _former_key(known: dict[str, str]) -> str | None:
+    """In a namespace, the key in the file may be another cell's, which is not ours to replace."""
+    if given := known.get("given_access_key"):
+        return given
+    return None if Namespace.objects.exists() else known.get("access_key")
 
 
 def _api_token(current: Config, known: dict[str, str]) -> str:

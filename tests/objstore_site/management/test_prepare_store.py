@@ -105,6 +105,34 @@ def test_a_given_key_is_made(home: Path) -> None:
     assert (again["access_key"], again["secret_key"]) == ("chosen", "chosen-secret")
 
 
+def test_a_given_key_replaces_the_former_and_no_other(home: Path) -> None:
+    prepared(home)
+    other = credentials.issue_key(accounts.find_user("default")).access_key
+
+    for given, valid in (("one", "one"), ("two", "two"), ("", "two"), ("one", "one")):
+        prepared(home, access_key=given)
+        assert set(AccessKey.objects.values_list("id", flat=True)) == {valid, other}
+
+
+def test_the_successor_of_a_given_key_lasts_until_another_is_given(home: Path) -> None:
+    prepared(home, access_key="one")
+    successor = credentials.rotate("one", now=clock.now()).access_key
+
+    for given, valid in (("one", successor), ("one", successor), ("two", "two")):
+        prepared(home, access_key=given)
+        assert AccessKey.objects.get(enabled=True).id == valid
+
+
+def test_a_cell_that_gets_the_directory_keeps_the_key_of_another_cell(home: Path) -> None:
+    own = prepared(home, access_key="west")
+    credentials.issue_key(accounts.find_user("default"), key_id="east")
+    told.write(Home(home).credentials, own | {"access_key": "east"})
+
+    prepared(home, access_key="west")
+
+    assert AccessKey.objects.filter(id="east").exists()
+
+
 def test_another_first_tenant_gets_a_key_of_its_own(home: Path) -> None:
     first = prepared(home)
 
