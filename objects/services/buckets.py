@@ -37,6 +37,7 @@ from objects.engine import bucket_changes
 from objects.engine.bucket_changes import Precondition as Precondition
 from objects.engine.bucket_changes import actor_of, change
 from objects.metadata.found import Found
+from objects.services.large_objects import existing
 from objects.store import Store
 from objstore_core.base import namespace
 from objstore_core.base.config import config
@@ -237,6 +238,8 @@ async def set_versioning(
     """Enable or suspend versioning. With `limits`, a bucket that never had it can stay so."""
     await mfa.verify(store, who)
     found = await authorization.authorize(store, who, "PutBucketVersioning", name)
+    if mfa_delete:
+        await _check_large_objects(store, who, found)
 
     def apply(bucket: BucketView) -> None:
         if mfa_delete is False:
@@ -263,6 +266,8 @@ async def set_mfa_delete(
     """It needs the root user and a code, either way."""
     await mfa.verify(store, who)
     found = await authorization.authorize(store, who, "PutBucketVersioning", name)
+    if enabled:
+        await _check_large_objects(store, who, found)
     apply = partial(_switch_mfa_delete, who, found, enabled=enabled)
     return await change(store, found, apply, precondition)
 
@@ -315,10 +320,19 @@ async def set_storage(
     return await change(store, found, apply, precondition)
 
 
+def _is_root_with_code(who: Requester, found: Found) -> bool:
+    return bool(who.mfa_device and is_member(found) and found.caller and found.caller.is_root)
+
+
+async def _check_large_objects(store: Store, who: Requester, found: Found) -> None:
+    if found.bucket is not None and _is_root_with_code(who, found):
+        await existing.require_covered(store, found.bucket, MfaDelete.KIND)
+
+
 def _switch_mfa_delete(who: Requester, found: Found, bucket: BucketView, *, enabled: bool) -> None:
     if enabled == bucket.plan.has_mfa_delete and not (enabled and who.mfa_device):
         return
-    if not (who.mfa_device and is_member(found) and found.caller and found.caller.is_root):
+    if not _is_root_with_code(who, found):
         raise AccessDenied("Only the root user can change MFA Delete, and needs an MFA code.")
     if enabled:
         newest = SecondFactor.objects.aggregate(id=Max("id", default=0))["id"]

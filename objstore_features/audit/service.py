@@ -12,6 +12,7 @@ from objects.access.screening import is_member
 from objects.engine import bucket_changes
 from objects.metadata.found import Found
 from objects.services.access_logs import targets
+from objects.services.large_objects import existing
 from objects.store import Store
 from objstore_core.base.errors import AccessDenied, InvalidTargetBucketForLogging
 from objstore_core.tenants.principal import SYSTEM
@@ -28,6 +29,8 @@ async def configure(
 ) -> BucketView:
     """Replace or remove the setting. Waiting records still go to their own destination."""
     found = await _authorize(store, who, "PutBucketLogging", name)
+    if settings is not None and found.bucket is not None:
+        await existing.require_covered(store, found.bucket, BucketAudit.KIND)
 
     def apply(source: BucketView) -> None:
         if settings is None:

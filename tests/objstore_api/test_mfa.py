@@ -1,5 +1,6 @@
 """MFA Delete on each API, and MFA in STS."""
 
+import json
 import time
 from base64 import b32decode
 from types import SimpleNamespace
@@ -15,15 +16,20 @@ from django_otp.oath import totp
 from buckets import control, directory
 from buckets.configuration.mfa_delete import MfaDelete
 from buckets.models import Bucket
+from objects.services.large_objects import existing
 from objstore_core.base.config import config
 from objstore_core.base.errors import CellUnavailable
 from objstore_core.tenants import principal, second_factor
 from objstore_core.tenants.models import SecondFactor
 from objstore_features.namespace.directory import claims
 from objstore_features.namespace.mirror import settings_merge
+from objstore_features.replication.models import Link
+from tests.support import audit
 from tests.support.commands import run_json
+from tests.support.in_process import replicating
 from tests.support.in_process.aws import Aws, allow, error_of, trust
 from tests.support.in_process.logins import logged_in
+from tests.support.in_process.tiered import Tiered, finish
 
 DENIED = "AccessDenied"
 
@@ -170,6 +176,62 @@ def test_segments_are_protected_and_cannot_be_elsewhere(app, api, s3, bucket):
     for container, status in ((api.new_bucket(), 400), (held.container_name, 201)):
         manifest = {"x-object-manifest": f"{container}/big/"}
         api.swift("PUT", f"/{bucket}/big", headers=manifest, expect=status)
+
+
+@pytest.mark.parametrize("is_static", [True, False])
+def test_earlier_large_objects_need_protected_segments(api, s3, versioned, is_static, monkeypatch):
+    def turn_on(name):
+        s3.put_bucket_versioning(**versioning(name, "Enabled"), MFA=app.header())
+
+    monkeypatch.setattr(existing, "PAGE", 2)
+    app, holder = Authenticator(api), api.new_bucket()
+    api.swift("PUT", f"/{versioned}_segments", expect=201)
+    for container in (holder, versioned, f"{versioned}_segments"):
+        api.swift("PUT", f"/{container}/0", b"1", expect=201)
+        if is_static:
+            listed = json.dumps([{"path": f"/{container}/0"}]).encode()
+            api.swift("PUT", f"/{versioned}/big?multipart-manifest=put", listed, expect=201)
+        else:
+            manifest = {"x-object-manifest": f"{container}/0"}
+            api.swift("PUT", f"/{versioned}/big", headers=manifest, expect=201)
+    s3.put_object(Bucket=versioned, Key="a")
+
+    assert error_of(turn_on, name=versioned) == "InvalidBucketState"
+    code = {"x-amz-mfa": app.header()}
+    api.put(f"buckets/{versioned}/mfa-delete", {"enabled": True}, headers=code, expect=409)
+    turn_on(holder)
+    turn_on(versioned)
+
+
+def test_an_archived_version_is_protected_and_audited(api, s3, tmp_path, request):
+    tiered, app = Tiered(api, tmp_path / "tier"), Authenticator(api)
+    request.addfinalizer(tiered.forget)
+    s3.put_bucket_versioning(**versioning(tiered.bucket, "Enabled"), MFA=app.header())
+    audit.enable(api, tiered.bucket)
+    named = {"Bucket": tiered.bucket, "Key": "k"}
+    named["VersionId"] = s3.put_object(**named, Body=b"1")["VersionId"]
+    tiered.move_all(tiered.cold)
+    assert error_of(s3.delete_object, **named) == DENIED
+    tiered.restore("k")
+    finish("restore")
+    assert tiered.s3("GET", "k").body == b"1"
+    s3.delete_object(**named, MFA=app.header())
+    recorded = set(audit.waiting(tiered.bucket, "action", "origin", type="change"))
+    assert recorded >= {("put", "s3"), ("move", "job"), ("move", "s3"), ("delete", "s3")}
+
+
+def test_a_replica_is_protected_and_audited(app, api, s3, bucket, request):
+    request.addfinalizer(Link.objects.all().delete)
+    source = api.new_bucket("Enabled")
+    audit.enable(api, bucket)
+    replicating.link(api, source, (bucket, replicating.DELETES))
+    version = s3.put_object(Bucket=source, Key="k")["VersionId"]
+    replicating.run(source)
+    s3.delete_object(Bucket=source, Key="k", VersionId=version)
+    replicating.run(source)
+    assert replicating.versions(bucket).count() == 1
+    assert "MFA Delete" in api.get(f"buckets/{source}/replication/failures").text
+    assert audit.waiting(bucket, "action", "key", type="change") == [("put", "k")]
 
 
 def test_the_setting_of_a_former_home_brings_versioning_with_it(s3, bucket):

@@ -11,7 +11,9 @@ from django.db import transaction
 
 from buckets import control
 from buckets.configuration.audit import MAX_BACKLOG, BucketAudit
+from objects import blocking
 from objects.services.access_logs import targets
+from objects.services.large_objects import existing
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_features.audit import service, status, verification
 from objstore_features.audit.models import Trail
@@ -60,15 +62,16 @@ class Command(NounCommand):
             "--directory", metavar="DIR", type=Path, help="Read copies of the files from here."
         )
 
-    @transaction.atomic
     def enable(self, options: Options) -> Answer:
         source = control.get(options["bucket"])
         name, _, prefix = options["target"].removeprefix("s3://").partition("/")
         given = {one: options[one] for one in ("event_target", "reads", "denials", "max_backlog")}
         settings = BucketAudit(target_bucket=name, target_prefix=prefix, **given)
-        if name:
-            targets.make_accept(source, name, prefix, actor=ACTOR)
-        control.configure(source.id, service.checked(source, settings), actor=ACTOR)
+        blocking.call(existing.require_covered, source, BucketAudit.KIND)
+        with transaction.atomic():
+            if name:
+                targets.make_accept(source, name, prefix, actor=ACTOR)
+            control.configure(source.id, service.checked(source, settings), actor=ACTOR)
         return self.show(options)
 
     def disable(self, options: Options) -> Answer:
