@@ -7,6 +7,7 @@ from time import monotonic
 from typing import Any
 
 from django.http.response import HttpResponseBase
+from rest_framework.exceptions import APIException
 
 from buckets.values import BucketView
 from objects import blocking
@@ -17,10 +18,15 @@ from objects.services import denials
 from objects.services.access_logs import delivery, recording
 from objects.store import Store
 from objstore_api.rest import problems
-from objstore_core.base.errors import StoreError
+from objstore_core.base.errors import NotAuthorized, StoreError
 from objstore_core.base.names import is_bucket_name
 
 Outcome = HttpResponseBase | Exception
+
+
+def _is_unauthenticated(outcome: Outcome) -> bool:
+    """The 403 is that of a session without its CSRF token."""
+    return isinstance(outcome, APIException) and outcome.status_code in (401, 403)
 
 
 class LoggedRequest:
@@ -44,6 +50,8 @@ class LoggedRequest:
         """From the request's thread. Raises if a denial cannot be audited."""
         if isinstance(outcome, StoreError) and denials.is_denial(outcome):
             blocking.call(self._audit, outcome)
+        elif self.bucket_name and _is_unauthenticated(outcome):
+            blocking.call(self._audit, NotAuthorized())
         if self._may_be_logged:
             with suppress(StoreError):
                 blocking.call(self._log, outcome)
@@ -69,7 +77,7 @@ class LoggedRequest:
 
     @property
     def _may_be_logged(self) -> bool:
-        """Requests without a valid credential cost no look-up."""
+        """Requests without a valid credential are not logged."""
         if self.bucket is not None:
             return delivery.is_logged(self.bucket)
         is_known = self._view.context.principal != "anonymous"

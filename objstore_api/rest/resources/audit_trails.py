@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from importlib import import_module
+from types import ModuleType
 
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
@@ -15,7 +17,6 @@ from objstore_api.rest.configuration import Change, Json, Storage, part
 from objstore_api.rest.router import route
 from objstore_api.rest.serializers import Shape, Text
 from objstore_api.rest.views import DataView, call
-from objstore_features.audit import service, status, verification
 
 
 class AuditSettingsSerializer(Shape):
@@ -52,6 +53,11 @@ class AuditVerificationSerializer(Shape):
     unchecked = serializers.ListField(child=serializers.CharField())
 
 
+def _audit(name: str) -> ModuleType:
+    """Imported at its first use."""
+    return import_module(f"objstore_features.audit.{name}")
+
+
 def _read(bucket: BucketView) -> Json | None:
     settings = bucket.configuration.get(BucketAudit)
     return None if settings is None else dict(AuditSettingsSerializer(settings).data)
@@ -59,7 +65,8 @@ def _read(bucket: BucketView) -> Json | None:
 
 def _write(change: Change, given: Json | None = None) -> BucketView:
     settings = None if given is None else BucketAudit(**given)
-    return call(service.configure, change.who, change.bucket, settings, change.precondition)
+    configure = _audit("service").configure
+    return call(configure, change.who, change.bucket, settings, change.precondition)
 
 
 part(
@@ -76,8 +83,8 @@ class AuditStatusView(DataView):
     @extend_schema(summary="Show the delivery of an audit trail", responses=AuditStatusSerializer)
     def get(self, request: Request, bucket: str) -> Response:
         """Count the delivered and waiting records of each destination that the bucket has had."""
-        trails = call(service.trails, self.requester, bucket)
-        return Response({"trails": [status.describe(trail) for trail in trails]})
+        trails = call(_audit("service").trails, self.requester, bucket)
+        return Response({"trails": [_audit("status").describe(trail) for trail in trails]})
 
 
 @route("buckets/<str:bucket>/audit/verification")
@@ -89,5 +96,6 @@ class AuditVerificationView(DataView):
     )
     def get(self, request: Request, bucket: str) -> Response:
         """Read all delivered files and check their hash chains."""
-        trails = call(service.trails, self.requester, bucket)
-        return Response(asdict(verification.verify(trails, **self.query(AuditPeriodSerializer))))
+        trails = call(_audit("service").trails, self.requester, bucket)
+        result = _audit("verification").verify(trails, **self.query(AuditPeriodSerializer))
+        return Response(asdict(result))

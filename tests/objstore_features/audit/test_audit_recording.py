@@ -20,6 +20,7 @@ from objstore_api.s3.gateway import Gateway
 from objstore_core.base.config import config
 from objstore_core.base.io import bridge
 from objstore_core.base.request_context import RequestContext, acting_as
+from objstore_core.base.signing.sigv4_client import Signer
 from objstore_core.django_helpers import statements
 from objstore_features.events.listening.listener import Selection, listen
 from tests.support.audit import deliver, enable, new_vault, waiting
@@ -27,7 +28,7 @@ from tests.support.commands import run, run_json
 from tests.support.in_process import graphql
 from tests.support.in_process.boto import boto_client
 from tests.support.in_process.logins import logged_in
-from tests.support.raw_asgi import RawClient, plain
+from tests.support.raw_asgi import RawClient, in_header, plain
 
 
 def test_changes_are_recorded_with_who_made_them(api, s3, versioned, bucket):
@@ -72,6 +73,18 @@ def test_reads_and_denials_are_recorded_once_on_each_api(api, bucket):
         assert {("graphql",), ("console",)} <= set(waiting(bucket, "origin", type=kind))
     api.s3("PUT", f"/{elsewhere}/b", headers={"x-amz-copy-source": f"{bucket}/a"})
     assert waiting(bucket, "type", "action")[-1] == ("read", "CopySource")
+
+
+def test_refused_credentials_are_recorded(site, api, bucket):
+    enable(api, bucket, "--denials")
+    for key in (api.key.access_key, "UNKNOWN"):
+        assert site.send_s3(in_header(Signer(key, "wrong"), "GET", f"/{bucket}/a")).status == 403
+    for token in ("", "Bearer wrong"):
+        api.get(f"buckets/{bucket}/objects/a", headers={"Authorization": token}, expect=401)
+    api.swift("GET", f"/{bucket}/a", headers={"x-auth-token": "wrong"}, expect=401)
+    assert waiting(bucket, "origin", "key", "principal", type="denial") == [
+        (origin, "a", "anonymous") for origin in ("s3", "s3", "rest", "rest", "swift")
+    ]
 
 
 def test_denials_within_a_request_are_recorded(api, other, bucket):
@@ -191,6 +204,23 @@ def test_the_trail_covers_the_segments_of_large_objects(api, other, bucket):
     for container, status in ((api.new_bucket(), 400), (f"{bucket}_segments", 201)):
         manifest = {"x-object-manifest": f"{container}/big/"}
         api.swift("PUT", f"/{bucket}/big", headers=manifest, expect=status)
+
+
+def test_earlier_large_objects_need_audited_segments(api, bucket, tmp_path):
+    holder, setting = api.new_bucket(), {"target_bucket": new_vault(api)}
+    api.swift("PUT", f"/{holder}/0", b"1", expect=201)
+    listed = json.dumps([{"path": f"/{holder}/0"}]).encode()
+    api.swift("PUT", f"/{bucket}/big?multipart-manifest=put", listed, expect=201)
+    api.put(f"buckets/{bucket}/audit", setting, expect=409)
+    with pytest.raises(CommandError, match=f"segments in {holder}"):
+        enable(api, bucket)
+    (file := tmp_path / "store.yaml").write_text(
+        json.dumps({"tenants": {api.tenant.name: {"buckets": {bucket: {"audit": setting}}}}})
+    )
+    with pytest.raises(CommandError, match="its command first"):
+        run("apply", str(file))
+    enable(api, holder)
+    enable(api, bucket)
 
 
 def test_renames_and_repeated_reads_are_recorded(api, s3, bucket):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from importlib import import_module
 from itertools import accumulate
 from typing import Any
 
@@ -10,7 +11,6 @@ from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import AUDIT
 from objstore_core.jobs.step import NotYet, Step
-from objstore_features.audit import delivery
 from objstore_features.audit.models import Trail
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
@@ -18,6 +18,7 @@ from workers.runtime.registry import handles
 
 @handles(AUDIT)
 def audit(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    delivery = import_module("objstore_features.audit.delivery")
     trail = Trail.objects.get(pk=subject)
     try:
         for done in accumulate(delivery.deliver(trail)):
