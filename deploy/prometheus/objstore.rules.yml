@@ -20,6 +20,13 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Cluster metrics are missing: the dispatcher or the database is down."}
 
+      - alert: ObjstoreRedisDown
+        # A range, because a dispatcher that waits for Redis reports less often.
+        expr: max_over_time(objstore_redis_up[2m]) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "Redis is unreachable from {{ $labels.instance }}, so background jobs wait."}
+
       - alert: ObjstoreErrors
         expr: |
           sum(rate(s3_requests_total{status=~"5.."}[5m]))

@@ -28,6 +28,15 @@ def test_a_gateway_loads_no_library_of_other_roles() -> None:
     assert not {"boto3", "celery", "kombu", "pyarrow"} & loaded_by("import objstore_site.s3_asgi")
 
 
+def test_an_unused_audit_loads_only_its_tables() -> None:
+    loaded = loaded_by(
+        "import objstore_site.wsgi, objstore_site.urls, workers.runtime.dispatcher;"
+        " workers.runtime.tasks.load_handlers()"
+    )
+    parts = {name.split(".")[2] for name in loaded if name.startswith("objstore_features.audit.")}
+    assert parts <= {"admin", "apps", "models"}
+
+
 def loaded_by(program: str) -> set[str]:
     """The modules a new interpreter has when it has run this."""
     asks = [sys.executable, "-c", f"{program}; import sys; print(*sys.modules)"]

@@ -143,7 +143,7 @@ def run(
                 database_disk.keep()  # first, because a full disk may also stop Redis
                 if with_beat:
                     _tick(ticker)
-                gauges.keep(is_idle=not dispatcher.round())
+                _round(dispatcher, gauges)
                 wait_s = config().jobs.poll_s
                 if with_beat:
                     wait_s = min(wait_s, beat.TICK_S - clock.timestamp() % beat.TICK_S)
@@ -153,6 +153,17 @@ def run(
             connection.close()
             stop.wait(RETRY_AFTER_S)
     connection.close()
+
+
+def _round(dispatcher: Dispatcher, gauges: Gauges) -> None:
+    """Without Redis every round may fail, but the gauges need only the database."""
+    try:
+        sent = dispatcher.round()
+    except Exception as why:
+        if not isinstance(why, Error):
+            gauges.keep()
+        raise
+    gauges.keep(is_idle=not sent)
 
 
 def _tick(ticker: beat.Ticker) -> None:

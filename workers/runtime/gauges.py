@@ -5,6 +5,10 @@ Here: gauges read from tables. Not here: counters, which the process that counts
 
 from __future__ import annotations
 
+from importlib import import_module
+
+from redis.exceptions import RedisError
+
 from buckets.directory import IS_AT_HOME
 from objects.services.reports import availability
 from objects.services.tiers import report as tier_report
@@ -12,11 +16,11 @@ from objects.services.tiers.access import report as access_report
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
+from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status, queries
-from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.catalogue import AUDIT, FAMILIES
 from objstore_core.jobs.models import STATES, FeedCursor
-from objstore_features.audit import status as audit_status
 from objstore_features.backup import status as backup_status
 from objstore_features.cdn import purges as cdn_purges
 from objstore_features.events import delivery
@@ -32,6 +36,7 @@ MEASURE_EVERY_S = 10.0
 IDLE_MEASURE_EVERY_S = 60.0
 # More buckets than this are not listed one by one: a label per bucket has its price.
 MOST_BUCKETS = 1000
+_REDIS_TIMEOUT_S = 2.0
 
 USAGE = """
 SELECT b.name, u.objects, u.bytes FROM usage u JOIN bucket b ON b.id = u.bucket_id
@@ -93,6 +98,7 @@ class Gauges:
         directory = config().home / "run" / "metrics"
         if now >= self._idle_until or metrics.has_readers(directory):
             measure()
+            _ping_redis()
             self._idle_until = now + IDLE_MEASURE_EVERY_S
         metrics.write(directory, "dispatcher")
 
@@ -104,7 +110,9 @@ def measure() -> None:
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
     access_report.measure()
-    audit_status.measure()
+    # Waiting records have a job, so a store that audits nothing is spared the query.
+    if metrics.audit_lag.values or any(counts.get((AUDIT.name, state)) for state in STATES):
+        import_module("objstore_features.audit.status").measure()
     availability.measure()
     backup_status.measure()
     cdn_purges.measure()
@@ -146,6 +154,18 @@ def measure() -> None:
     metrics.feed_expired.values = {
         (one.name,): int(one.state == FeedCursor.EXPIRED) for one in consumers
     }
+
+
+def _ping_redis() -> None:
+    if not (url := config().redis.url):
+        return
+    try:
+        with RedisAddress.parse(url).client(timeout_s=_REDIS_TIMEOUT_S) as client:
+            client.ping()
+    except (RedisError, OSError):
+        metrics.redis_up.set(0)
+    else:
+        metrics.redis_up.set(1)
 
 
 def _publish_survey() -> None:

@@ -209,6 +209,7 @@ copies_closed = Metric("objstore_copies_closed_total", COUNTER, "Replicas of ope
 shards_noticed = Metric("objstore_shards_noticed_total", COUNTER, "Times a read found a shard missing or corrupt.", "why", known=("missing", "corrupt"))
 hedged_reads = Metric("objstore_hedged_reads_total", COUNTER, "Hedged reads issued because a shard was slow.")
 decoded_reads = Metric("objstore_decoded_reads_total", COUNTER, "Stripe ranges reconstructed during reads.")
+redis_up = Metric("objstore_redis_up", STATE, "1 if the dispatcher reaches Redis, otherwise 0.", lowest=True)
 jobs_done = Metric("objstore_jobs_finished_total", COUNTER, "Job runs by outcome.", "family", "outcome")
 jobs_waiting = Metric("objstore_jobs", STATE, "Jobs by type and state.", "family", "state")
 nodes = Metric("objstore_nodes", STATE, "Nodes with drives that are not removed.", "state")

@@ -9,8 +9,10 @@ import pytest
 from django.db import connection
 
 from objstore_core.base import clock, failpoints
+from objstore_core.base.config import override
 from objstore_core.base.errors import FailpointRaised
 from objstore_core.base.names import new_id
+from objstore_core.base.observability import metrics
 from objstore_core.jobs import control, queries
 from objstore_core.jobs.catalogue import LONGEST_WAIT_S, USAGE
 from objstore_core.jobs.enqueue import enqueue
@@ -200,6 +202,20 @@ def test_the_loop_survives_a_broker_that_is_away(queue: Queue):
             loop.join()
 
         assert queue.arrived == [one]
+
+
+def test_the_loop_reports_that_redis_is_down(queue: Queue, tmp_path, monkeypatch):
+    def fail(batch):
+        stop.set()
+        raise ConnectionError
+
+    stop = threading.Event()
+    monkeypatch.setattr(metrics.redis_up, "values", {})
+    with family("sent") as sent, override(redis={"url": f"unix://{tmp_path}/absent"}):
+        owe(sent)
+        run(stop, Dispatcher(fail, queue.lying))
+
+    assert metrics.redis_up.values == {(): 0}
 
 
 def test_owing_work_tells_whoever_listens():

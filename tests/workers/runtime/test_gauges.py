@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from buckets import control
 from objstore_core.base.names import new_id
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
-from objstore_core.jobs.catalogue import USAGE
+from objstore_core.jobs.catalogue import AUDIT, USAGE
 from objstore_core.tenants import accounts
+from objstore_features.audit import status as audit_status
 from storage_nodes.models import Drive, Node, Zone
 from tests.support.work import owe
 from workers.runtime.gauges import measure
@@ -25,6 +28,18 @@ def test_waiting_jobs_are_counted_by_family_and_state():
 
     assert metrics.jobs_waiting.value(("usage", "ready")) == 2
     assert metrics.jobs_waiting.value(("usage", "leased")) == 0
+
+
+def test_audit_trails_are_measured_only_once_one_has_work(monkeypatch):
+    monkeypatch.setattr(metrics.audit_lag, "values", {})
+    monkeypatch.setattr(audit_status, "measure", measured := Mock())
+    statements.changed("DELETE FROM job WHERE family = 'audit'")
+    measure()
+    assert not measured.called
+
+    owe(AUDIT, "a")
+    measure()
+    assert measured.called
 
 
 def test_usage_is_told_per_bucket():
