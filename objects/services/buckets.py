@@ -336,7 +336,7 @@ def _switch_mfa_delete(who: Requester, found: Found, bucket: BucketView, *, enab
         raise AccessDenied("Only the root user can change MFA Delete, and needs an MFA code.")
     if enabled:
         newest = SecondFactor.objects.aggregate(id=Max("id", default=0))["id"]
-        bucket_changes.configure(found, MfaDelete(max(newest, who.mfa_device)))
+        bucket_changes.configure(found, MfaDelete(max(newest, who.mfa_device or 0)))
     elif MfaDelete.KIND in bucket.documents:
         bucket_changes.unconfigure(found, MfaDelete)
     else:

@@ -66,7 +66,8 @@ def _read(bucket: BucketView) -> Json | None:
 def _write(change: Change, given: Json | None = None) -> BucketView:
     settings = None if given is None else BucketAudit(**given)
     configure = _audit("service").configure
-    return call(configure, change.who, change.bucket, settings, change.precondition)
+    changed: BucketView = call(configure, change.who, change.bucket, settings, change.precondition)
+    return changed
 
 
 part(
