@@ -33,9 +33,7 @@ def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
     if (row := undecided.first()) is None or row.journal_number is None:
         return
     drive = row.drive
-    # The inventory has no route to a drive that was marked as gone during its absence.
-    secret = load(config().nodes.key_file).secret
-    node = HttpNode(drive.node.address, secret=secret, timeout_s=_TIMEOUT_S)
+    node = run(_connect(drive.node.address))
     try:
         store, reached = HttpShardStore(drive.uuid, node), _reached(node, drive)
         found = yield from _search(store, row.journal_number, reached, cursor or 0)
@@ -47,6 +45,11 @@ def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
     undecided.update(has_newer_rules=found)
     if found:
         log.error(OutdatedDatabase().message, extra={"drive": drive_id})
+
+
+async def _connect(address: str) -> HttpNode:
+    """The inventory has no route to a drive that was marked as gone during its absence."""
+    return HttpNode(address, secret=load(config().nodes.key_file).secret, timeout_s=_TIMEOUT_S)
 
 
 def _reached(node: HttpNode, drive: Drive) -> int:
