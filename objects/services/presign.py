@@ -127,12 +127,11 @@ def other_signing_secrets(caller: Caller) -> list[str]:
     """What else may have signed a valid URL, around a rotation of the master key or a join."""
     if is_access_key(caller.key_id):
         return []
-    keys, oldest = crypto.master_keys(), clock.timestamp() - MAX_EXPIRES_S
+    current = crypto.master_keys().current
     return [
-        _derived_secret(one.secret, caller)
-        for one in reversed(keys.generations)
-        if (namespace.shared or one.secret != keys.current)
-        and (one.retired is None or one.retired >= oldest)
+        _derived_secret(secret, caller)
+        for secret in crypto.recent_master_keys(MAX_EXPIRES_S)
+        if namespace.shared or secret != current
     ]
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from objstore_core.base import key_files
+from objstore_core.base import clock, key_files
 from objstore_core.base.config import config
 from objstore_core.base.errors import BadFormat
 from objstore_core.base.io.files import create_durably
@@ -95,3 +95,13 @@ def _watch(path: Path) -> WatchedKeyFile:
 @lru_cache(maxsize=64)
 def _cipher(key: bytes) -> AESGCM:
     return AESGCM(key)
+
+
+def recent_master_keys(lifetime_s: float) -> list[bytes]:
+    """The keys whose signatures of that lifetime are accepted, newest first."""
+    accepts_old, oldest = config().crypto.accept_old_signatures, clock.timestamp() - lifetime_s
+    return [
+        one.secret
+        for one in reversed(master_keys().generations)
+        if one.retired is None or (accepts_old and one.retired >= oldest)
+    ]

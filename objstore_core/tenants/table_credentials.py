@@ -95,6 +95,4 @@ def _keys() -> list[bytes]:
     """The key that signs, and then those that another host may just have used."""
     if namespace.shared is not None:
         return [namespace.shared.signing_key]
-    keys, oldest = crypto.master_keys(), clock.timestamp() - LIFETIME_S
-    recent = [one.secret for one in keys.generations if (one.retired or oldest) >= oldest]
-    return [keys.current, *recent]
+    return [crypto.master_keys().current, *crypto.recent_master_keys(LIFETIME_S)]

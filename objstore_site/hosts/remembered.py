@@ -29,7 +29,7 @@ _SHARED = (
     "jobs.scrub_*", "jobs.move_rate", "jobs.upload_ttl_s", "events.*", "lifecycle.*", "websites.*",
     "limits.put_bytes", "limits.part_min_bytes", "limits.header_bytes", "limits.buckets",
     "backup.enabled", "backup.destination", "backup.options_file", "backup.interval_s",
-    "backup.keep_*", "database.serve_outdated",
+    "backup.keep_*", "database.serve_outdated", "crypto.accept_old_signatures",
 )  # fmt: skip
 # Kept elsewhere, secret, or meant for one start.
 _NEVER_KEPT = (

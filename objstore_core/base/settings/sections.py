@@ -317,6 +317,7 @@ class Tiering:
 class Crypto:
     """Keys outside the database."""
     master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys and the local KMS keys; created on first start.")
+    accept_old_signatures: bool = setting("true", "After a rotation of the master key, accept the presigned URLs and table credentials of the old key until they expire. Turn it off if that key has leaked.")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -39,6 +39,8 @@ def test_an_old_master_key_verifies_urls_only_while_they_can_last(
     key_files.install(Kind.MASTER, master, keys.finished(clock.timestamp() - MAX_EXPIRES_S - age_s))
     assert signing_secret(caller) == new
     assert other_signing_secrets(caller) == ([old] if is_valid else [])
+    with override(crypto={"accept_old_signatures": False, "master_key_file": master}):
+        assert other_signing_secrets(caller) == []
 
 
 @pytest.mark.parametrize("text", ["", "ab" * 32, '{"version": 3}'])
