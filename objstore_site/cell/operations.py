@@ -22,6 +22,7 @@ from objstore_core.base.errors import (
     BadRequest,
     InternalError,
     OperationNotImplemented,
+    OutdatedDatabase,
     ServiceUnavailable,
     StoreError,
 )
@@ -58,6 +59,8 @@ _MODULES = (
 _LEAVES = frozenset({"pull_changes", "read_names", "read_identities", "exchange_terms"})
 # Each of these has a thread of its own.
 _ALONE = ("catch_up_with_directory", "promise")
+# These act for a client without `Store.look`, which refuses while the database is outdated.
+_FOR_CLIENTS = ("call_resource", "issue_password_session")
 _MAX_ARGUMENTS_BYTES = 256 << 20
 _MAX_JOIN_BYTES = 16 << 10
 _JSON = (b"content-type", b"application/json")
@@ -105,6 +108,8 @@ class Operations:
     async def _run(self, name: str, arguments: dict[str, Any], data: _Data) -> Any:
         if (function := calls.OPERATIONS.get(name)) is None:
             raise OperationNotImplemented(f"That cell's release has no operation {name[:64]}.")
+        if name in _FOR_CLIENTS and self._store.segments.is_database_outdated:
+            raise OutdatedDatabase()
         if inspect.iscoroutinefunction(function):
             return await function(self._store, data, **arguments)
         threads = self._leaves if name in _LEAVES else self._threads

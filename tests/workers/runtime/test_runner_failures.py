@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from django.db import connection
 
+from objstore_core.base.errors import OutdatedDatabase
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import GiveUp, NotYet, Step
 from tests.support.units import Killed, Units, vanish
@@ -92,10 +93,11 @@ def test_a_job_that_keeps_killing_its_worker_fails_in_the_end():
         assert (job(one).state, job(one).last_error) == ("failed", "the worker vanished")
 
 
-def test_waiting_for_something_costs_no_attempt():
+@pytest.mark.parametrize("reason", [NotYet("wait", after_s=300), OutdatedDatabase("wait")])
+def test_waiting_for_something_costs_no_attempt(reason):
     def waiting(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         yield Step(done=1, cursor="kept")
-        raise NotYet("too few drives", after_s=300)
+        raise reason
 
     with family("waiting", waiting) as made:
         one = owe(made)
@@ -103,7 +105,7 @@ def test_waiting_for_something_costs_no_attempt():
         assert run_job(one) == "not yet"
 
         waits = job(one)
-        assert (waits.state, waits.attempts, waits.last_error) == ("ready", 0, "too few drives")
+        assert (waits.state, waits.attempts, waits.last_error) == ("ready", 0, "wait")
         assert waits.cursor == "kept"
         assert run_job(one) == "not due"
 
