@@ -92,6 +92,20 @@ def is_behind(connection: Connection, directories: Sequence[Directory]) -> bool:
     return bool(_ahead(connection, directories) or _newer(connection, history.find(directories)))
 
 
+def is_needed(connection: Connection, directories: Sequence[Directory], plan: Plan) -> bool:
+    """Raises `ConfigurationError` if these drives cannot end the refusal of requests."""
+    if plan.cause == STANDBY or is_behind(connection, directories):
+        return True
+    [(is_outdated,)] = connection.execute("SELECT history_is_outdated()")
+    if is_outdated and not plan.discards:
+        raise ConfigurationError(
+            "The drives that have newer data are not among those that were found. Nothing was"
+            " changed. Include them or, if they are lost, run `objstore reconcile --discard` to"
+            " serve without their revocations and locks."
+        )
+    return bool(is_outdated)
+
+
 def run(
     connection: Connection, directories: Sequence[Directory], plan: Plan, *, dry_run: bool = False
 ) -> Result:

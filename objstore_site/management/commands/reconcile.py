@@ -124,7 +124,7 @@ class Command(StoreCommand):
                 raise CommandError("The database is empty. Run `objstore rebuild`.")
             call_command("migrate", interactive=False, verbosity=0, skip_checks=True)
             result = procedure.Result()
-            is_needed = options["from_standby"] or procedure.is_behind(connection, directories)
+            is_needed = procedure.is_needed(connection, directories, plan)
             if is_needed:
                 result = procedure.run(connection, directories, plan, dry_run=options["dry_run"])
             if result.outcome:
