@@ -74,7 +74,8 @@ class Command(NounCommand):
                 {"bucket": link.bucket.name, "destination": link.destination, **(link.report or {})}
             )
         if any(map(differs, reports)) and not options["repair"]:
-            self.failure = ("The sides differ; --repair sends what is missing.", DIFFERS)
+            hint = " Deleted originals also need --undelete." if options["all"] else ""
+            self.failure = (f"The sides differ; --repair sends what is missing.{hint}", DIFFERS)
         if options["json"] or not reports:
             return reports
         return "\n\n".join(
