@@ -62,7 +62,12 @@ def first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
     served = keys.present(root, told)
     if given.access_key and (former := _former_key(known)):
         replaced = keys.present(root, former)
-        if replaced and replaced.access_key != (served and served.access_key):
+        if replaced and not served:
+            raise CommandError(
+                f"The key {given.access_key} is disabled or expired, so it cannot replace the root"
+                " key. Give another."
+            )
+        if replaced and served and replaced.access_key != served.access_key:
             keys.delete(replaced.access_key, ACTOR)
     return (served.access_key, served.secret_key) if served else ("", "")
 

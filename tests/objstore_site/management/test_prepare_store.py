@@ -114,6 +114,17 @@ def test_a_given_key_replaces_the_former_and_no_other(home: Path) -> None:
         assert set(AccessKey.objects.values_list("id", flat=True)) == {valid, other}
 
 
+def test_a_disabled_key_does_not_replace_the_former(home: Path) -> None:
+    prepared(home, access_key="one")
+    credentials.issue_key(accounts.find_user("default"), key_id="two")
+    credentials.disable("two")
+
+    with pytest.raises(CommandError, match="two is disabled"):
+        prepared(home, access_key="two")
+
+    assert prepared(home)["access_key"] == "one"
+
+
 def test_the_successor_of_a_given_key_lasts_until_another_is_given(home: Path) -> None:
     prepared(home, access_key="one")
     successor = credentials.rotate("one", now=clock.now()).access_key
