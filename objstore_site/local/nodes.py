@@ -21,7 +21,7 @@ from storage_nodes.cluster import policy_record, registration
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import added_drives
 from storage_nodes.node.disk import OwnedFd
-from storage_nodes.node.identity import DriveRefused, read_identity
+from storage_nodes.node.identity import IDENTITY, DriveRefused, read_identity
 from storage_nodes.node.keyfile import load_or_create
 
 
@@ -79,7 +79,20 @@ def _current_layout(config: Config) -> dict[int, list[Path]]:
         )
         removed = {Path(drive.path) for drive in rows} - _paths_in_use(config)
         return {1: [path for path in remembered if path not in removed]}
-    return {number: node_drives(config, number) for number in range(1, config.cluster.nodes + 1)}
+    return {
+        number: [path for path in node_drives(config, number) if not _is_left_over(path)]
+        for number in range(1, config.cluster.nodes + 1)
+    }
+
+
+def _is_left_over(path: Path) -> bool:
+    """Whether it has only the remains of a removed drive, and so cannot be formatted again."""
+    if os.path.exists(path / IDENTITY):
+        return False
+    states = Drive.objects.filter(path=str(path.absolute())).values_list("state", flat=True)
+    return set(states) == {Drive.State.REMOVED} and any(
+        one.name != "lost+found" for one in path.glob("*")
+    )
 
 
 def _paths_in_use(config: Config) -> set[Path]:

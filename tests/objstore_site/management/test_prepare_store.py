@@ -199,6 +199,19 @@ def test_the_nodes_of_this_home_are_known_when_asked_for_and_stay_where_they_wer
     assert [node.zone.name for node in Node.objects.all()] == ["rack 7"]
 
 
+def test_the_remains_of_a_removed_drive_do_not_stop_a_start(home: Path) -> None:
+    with configuration.override(cluster={"drives": 2}):
+        run("prepare_store", "--nodes")
+        path = Path(Drive.objects.earliest("pk").path)
+        (path / "objstore.json").rename(path / "remains")
+        Drive.objects.filter(path=str(path)).update(state=Drive.State.REMOVED)
+
+        run("prepare_store", "--nodes")
+
+    assert Drive.objects.count() == 2
+    assert (path / "remains").exists()
+
+
 def test_another_homes_nodes_are_not_taken_over(home: Path, tmp_path: Path) -> None:
     other = replace(configuration.config(), home=tmp_path / "other")
     with configuration.override(cluster={"nodes": 2}):
