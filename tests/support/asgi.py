@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
 
@@ -81,6 +82,7 @@ class FakeStore:
         }
         self.buckets = {"bucket": bucket()}
         self.asked: list[Question] = []
+        self.segments = SimpleNamespace(is_database_outdated=False)
         self.limiter = RateLimiter(Config.from_env({}))
 
     async def look(self, question: Question) -> Found:
