@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -20,6 +21,7 @@ class Store:
     def __init__(self, url: str) -> None:
         patient = {"DATABASE_URL": url, "OBJSTORE_DATABASE_CONNECT_TIMEOUT_S": "120"}
         self.lanes = Lanes(Config.from_env(patient).database)
+        self.segments = SimpleNamespace(is_database_outdated=False)
 
     async def ask(self, question):
         return await asyncio.to_thread(question)
