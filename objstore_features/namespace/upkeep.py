@@ -9,13 +9,12 @@ from typing import Any
 
 from django.db import transaction
 from django.db.models import CharField, Exists, OuterRef, Q
-from django.db.models.functions import Cast, Now
+from django.db.models.functions import Cast
 
 from buckets.models import NamespaceEntry
 from objects.models import AccessSummary
 from objstore_core.base import clock
 from objstore_core.base.errors import CellUnavailable, StoreError
-from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import MIRROR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import FAILED, Job
@@ -120,7 +119,8 @@ def catch_up_homes(term: int, directory: str, origin: str, position: int) -> boo
 
 def _lead(here: Membership) -> None:
     feed.record_report(here.cell, status.own_report())
-    SyncState.objects.update(origin=statements.one("SELECT namespace_origin()"), synced=Now())
+    if not terms.record_origin():
+        return
     heard = CellStatus.objects.filter(seen__gt=clock.now() - _SUSPICIOUS)
     silent = set(here.others) - set(heard.values_list("name", flat=True))
     answers = terms.exchange_with(here, here.others if here.is_rejoining else sorted(silent))

@@ -19,7 +19,7 @@ from objstore_core.base.errors import AccessDenied, CellUnavailable
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import membership
 from objstore_features.namespace.directory import marks, tables, terms
-from objstore_features.namespace.models import CellStatus, LogEntry, SyncState
+from objstore_features.namespace.models import CellStatus, LogEntry, Namespace, SyncState
 from objstore_features.namespace.transport.calls import operation
 
 # A cell that is further behind, or longer, compares its whole copy instead. The failover of a
@@ -49,6 +49,8 @@ def pull_changes(
         record_report(cell, report)
         answer["statuses"] = _statuses()
     with _snapshot():
+        if not Namespace.objects.filter(term=here.term, directory=here.cell).exists():
+            return terms.describe(membership.require())
         state = SyncState.objects.get()
         if state.is_rejoining or state.checked != history:
             raise CellUnavailable("The directory is still comparing its copy with the others.")

@@ -47,7 +47,7 @@ def promote(
         term = max(at_least_term, 1 + max([here.term, *(one["term"] for one in seen.values())]))
         # A directory that is told of the new term stops, so its copy is final from then on.
         seen = calls.ask_all(here, list(seen), step_down, term=term, to=here.cell)
-        copies = seen | {here.cell: terms.own_copy(here)}
+        copies = seen | {here.cell: terms.own_copy()}
         source, forked_at, own = _newest(here, copies), SyncState.objects.get().forked_at, []
         if source != here.cell:
             own = [] if forked_at is None else unsent.logged_after(forked_at)

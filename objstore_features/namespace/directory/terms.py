@@ -19,6 +19,15 @@ from objstore_features.namespace.transport.calls import operation
 log = logging.getLogger("objstore_namespace.directory.terms")
 
 _TIMEOUT_S = 5.0
+_OWN_COPY = """
+SELECT CASE WHEN n.directory = n.cell THEN namespace_origin() ELSE s.origin END,
+       coalesce(s.forked_at, s.position)
+  FROM namespace n, namespace_state s
+"""
+_RECORD_ORIGIN = """
+UPDATE namespace_state SET origin = namespace_origin(), synced = now()
+ WHERE EXISTS (SELECT FROM namespace WHERE directory = cell)
+"""
 
 
 def describe(here: Membership) -> dict[str, Any]:
@@ -35,8 +44,8 @@ def adopt(term: int, directory: str) -> Membership:
         tables.lock_state()
         row = Namespace.objects.get()
         if (term, directory) > (row.term, row.directory):
-            if row.directory == row.cell:
-                _step_down()
+            # The log stays until the next directory has been given what it lacks of it.
+            record_origin()
             Namespace.objects.update(term=term, directory=directory)
             audit.record("system", "namespace.directory", directory, term=term)
             log.warning("The directory has moved", extra={"cell": directory, "term": term})
@@ -47,14 +56,12 @@ def adopt(term: int, directory: str) -> Membership:
 def exchange_terms(term: int, directory: str) -> dict[str, Any]:
     """Also says how far this cell's copy goes, and what it last heard of each cell."""
     here = adopt(term, directory)
-    return describe(here) | own_copy(here) | {"marks": marks.last_seen()}
+    return describe(here) | own_copy() | {"marks": marks.last_seen()}
 
 
-def own_copy(here: Membership) -> dict[str, Any]:
+def own_copy() -> dict[str, Any]:
     """The origin and position of this cell's copy, up to where it agrees with the others'."""
-    state = SyncState.objects.get()
-    origin = statements.one("SELECT namespace_origin()") if here.is_directory else state.origin
-    position = state.position if state.forked_at is None else state.forked_at
+    [(origin, position)] = statements.rows(_OWN_COPY)
     return {"origin": origin, "position": position}
 
 
@@ -83,6 +90,11 @@ def check_history(here: Membership) -> bool:
     return True
 
 
-def _step_down() -> None:
-    """The log stays until the next directory has been given what it lacks of it."""
-    statements.changed("UPDATE namespace_state SET origin = namespace_origin(), synced = now()")
+@transaction.atomic
+def record_origin() -> bool:
+    """Mark this cell's copy as that of the current term, unless it no longer holds the directory.
+
+    A copy that is marked with the successor's term would not hand in its last changes.
+    """
+    tables.lock_state()
+    return bool(statements.changed(_RECORD_ORIGIN))

@@ -149,7 +149,7 @@ class Rounds:
     def _lift_fence(self, here: Membership, peer: str, revision: int | None) -> bool:
         """Once that cell has closed every bucket that was taken from it."""
         with leases.fence_held(peer), suppress(StoreError):
-            known = terms.describe(here) | terms.own_copy(here)
+            known = terms.describe(here) | terms.own_copy()
             if here.is_rejoining or not reconcile.is_in_step(here):
                 return False
             if calls.call(here, peer, upkeep.catch_up_homes.__name__, timeout_s=10.0, **known):
