@@ -10,10 +10,11 @@ import subprocess
 import pytest
 
 from objstore_core.base.errors import CapabilityRefused, ConfigurationError
+from objstore_site.failover.reports import read_view
 from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.node import invitations, keyfile
 from tests.support.accounts import client_for, patient_client
-from tests.support.local_store import SMALL, LocalStore, running_store
+from tests.support.local_store import SMALL, LocalStore, running_store, wait_for
 
 SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}
 
@@ -52,7 +53,9 @@ def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
             there.put_object(Bucket="grown", Key="new", Body=bytes(3 << 20))
             assert s3.get_object(Bucket="grown", Key="new")["Body"].read() == bytes(3 << 20)
             assert list(drive.glob("shards/??/??/*"))
-            assert second.manage_json("doctor")["nodes"] == []
+            wait_for(lambda: has_streaming_standby(second), "the standby", tail=second.log_tail)
+            done = second.command("doctor", "--json")
+            assert (done.returncode, json.loads(done.stdout)["nodes"]) == (0, []), done.stdout
             first.manage("jobs", "run", "journal", "--wait")
         finally:
             second.stop()
@@ -64,6 +67,11 @@ def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
         report = rebuild_with(first, second)
         assert (report["drives_found"], report["segments_lost"]) == (13, [])
         assert report["rows"]["version"] == 2
+
+
+def has_streaming_standby(host):
+    view = read_view(host.home)
+    return view and view.primary and any(one.is_streaming for one in view.standbys)
 
 
 def rebuild_with(first, second):
