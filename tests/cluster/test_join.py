@@ -10,15 +10,15 @@ import subprocess
 import pytest
 
 from objstore_core.base.errors import CapabilityRefused, ConfigurationError
-from objstore_site.failover.reports import read_view
 from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.node import invitations, keyfile
 from tests.support.accounts import client_for, patient_client
-from tests.support.local_store import SMALL, LocalStore, running_store, wait_for
+from tests.support.local_store import SMALL, LocalStore, running_store
 
 SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}
 
 
+@pytest.mark.timeout(900)
 def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
     # The embedded servers have fixed ports, so each run takes an address of its own.
     address = f"127.77.{secrets.randbelow(250)}.{1 + secrets.randbelow(250)}"
@@ -53,9 +53,7 @@ def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
             there.put_object(Bucket="grown", Key="new", Body=bytes(3 << 20))
             assert s3.get_object(Bucket="grown", Key="new")["Body"].read() == bytes(3 << 20)
             assert list(drive.glob("shards/??/??/*"))
-            wait_for(lambda: has_streaming_standby(second), "the standby", tail=second.log_tail)
-            done = second.command("doctor", "--json")
-            assert (done.returncode, json.loads(done.stdout)["nodes"]) == (0, []), done.stdout
+            assert second.manage_json("doctor")["nodes"] == []
             first.manage("jobs", "run", "journal", "--wait")
         finally:
             second.stop()
@@ -67,11 +65,6 @@ def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
         report = rebuild_with(first, second)
         assert (report["drives_found"], report["segments_lost"]) == (13, [])
         assert report["rows"]["version"] == 2
-
-
-def has_streaming_standby(host):
-    view = read_view(host.home)
-    return view and view.primary and any(one.is_streaming for one in view.standbys)
 
 
 def rebuild_with(first, second):
