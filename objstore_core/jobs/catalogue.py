@@ -369,7 +369,7 @@ PARTITIONS = Family(
 JOURNAL = Family(
     name="journal",
     does="Copies every metadata change to drives, and takes snapshots.",
-    subject="snapshot, or nothing",
+    subject="snapshot, tend, examine:DRIVE, or nothing",
     every_s=2,
     # Whatever went wrong: what is committed meanwhile is in no file.
     backoff_max_s=2.0,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from typing import Any
 
 from objstore_core.base.errors import BadFormat, ShardCorrupt, ShardMissing
@@ -30,18 +29,21 @@ def are_trimmed(unknown: Sequence[JournalName], known: int) -> bool:
     return len(snapshots) > 1 and unknown[0].number > known + 1
 
 
-async def entries_of(store: ShardStore, name: JournalName) -> list[Entry]:
-    """Up to any damage. Other drives have the file too."""
+async def entries_of(store: ShardStore, name: JournalName) -> list[Entry] | None:
+    """None if the file is damaged or has disappeared."""
     found: list[Entry] = []
-    with suppress(BadFormat, ShardCorrupt, ShardMissing):
+    try:
         reader = await store.open(name)
         try:
             decoder, offset = Decoder(reader.size), 0
             while piece := await reader.read(offset, _PIECE):
                 found.extend(decoder.feed(piece))
                 offset += len(piece)
+            decoder.finish()
         finally:
             await reader.close()
+    except (BadFormat, ShardCorrupt, ShardMissing):
+        return None
     return found
 
 

@@ -70,7 +70,9 @@ def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator
     for name in files:
         if name.kind != "jrn" or name.number <= done:
             continue
-        for entry in run(newer_rules.entries_of(store, name)):
+        if (entries := run(newer_rules.entries_of(store, name))) is None:
+            return True  # it may have held a revocation
+        for entry in entries:
             if entry.xid <= reached:
                 lacks_beginning = False
             elif lacks_beginning or newer_rules.may_restrict(entry, has_bucket):

@@ -100,3 +100,10 @@ def test_changes_that_were_trimmed_may_be_anything(returned):
 
     assert returned.stops_the_store()
     assert not returned.stops_the_store(reached=XID + KNOWN + 6)
+
+
+@pytest.mark.parametrize("size", [10, 1000])
+def test_a_damaged_file_may_have_held_anything(returned, size):
+    run(files.write({0: returned.store}, [0], JournalName(KNOWN + 1, 1, "jrn"), [bytes(size)]))
+
+    assert returned.stops_the_store()
