@@ -22,6 +22,7 @@ from django.contrib.auth.hashers import PBKDF2PasswordHasher
 
 from tests.support import scheduling, session, suites
 from tests.support.fixtures import disarmed, operator  # noqa: F401
+from tests.support.timing.plugin import Timings
 
 hypothesis.settings.register_profile(
     "house", derandomize=True, deadline=None, print_blob=True, database=None
@@ -34,6 +35,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--suite",
         choices=suites.SUITES,
         help="collect only the tests of `make test` (main) or of `make test-system` (system)",
+    )
+    parser.addoption(
+        "--timings",
+        type=Path,
+        metavar="FILE",
+        help="record the wall and CPU time of each test, including the processes that it starts",
     )
 
 
@@ -57,6 +64,8 @@ def pytest_configure(config: pytest.Config) -> None:
         session.begin()
         if config.getoption("numprocesses", None):
             session.current().start_servers()
+        if path := config.getoption("timings"):
+            config.pluginmanager.register(Timings(path))
     # Loading the settings here lets pytest-django, whose own hook runs last, set Django up.
     assert settings.DATABASES
     # Not for workers to inherit: they must not load settings before they joined.
@@ -94,6 +103,14 @@ def pytest_collection():
     finally:
         gc.freeze()
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Tell `Timings` which worker ran the test."""
+    report = yield
+    report.pid = os.getpid()
+    return report
 
 
 @pytest.hookimpl(optionalhook=True)

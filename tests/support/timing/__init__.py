@@ -1,0 +1,1 @@
+"""The wall and CPU time of each test file."""
