@@ -46,7 +46,6 @@ from objstore_core.base.version import ENFORCED_DOCUMENTS
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import DEFAULT_POLICY
 from objstore_core.jobs.enqueue import enqueue
-from objstore_core.kms import control as kms
 from objstore_core.tenants import audit, limits
 from objstore_core.tenants.models import Tenant
 from storage_nodes.cluster import default_policy, groups, upgrades
@@ -246,6 +245,8 @@ def configure(
         if isinstance(document, BucketPolicy):
             principals.check(bucket_id, document, may_be_unknown=is_imported)
         if isinstance(document, BucketEncryption) and document.key_id is not None:
+            from objstore_core.kms import control as kms  # noqa: PLC0415  few commands need it
+
             kms.require_usable(document.key_id, bucket.tenant_id)
         put_document(bucket_id, document.KIND, document.dumps(), actor=actor)
         if isinstance(document, Acl):

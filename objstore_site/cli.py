@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import importlib
 import sys
 
@@ -46,7 +47,12 @@ def main() -> int:
         return 1
     if name in catalogue.MODULES:
         del sys.argv[-len(words)]
-    return importlib.import_module(catalogue.MODULES.get(name, "objstore_site.manage")).main() or 0
+    gc.disable()  # imports leave little garbage
+    try:
+        module = importlib.import_module(catalogue.MODULES.get(name, "objstore_site.manage"))
+    finally:
+        gc.enable()
+    return module.main() or 0
 
 
 def _general_help(topic: list[str]) -> str:

@@ -4,10 +4,12 @@ themselves.
 
 import atexit
 import gc
+import importlib
 import sys
 
 import django
 from django.apps import apps
+from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 from django.db.utils import OperationalError
 
@@ -81,10 +83,23 @@ def _load_django(arguments: list[str]) -> None:
         return
     gc.disable()
     try:
-        django.setup()
+        if arguments and arguments[0] in catalogue.COMMANDS:
+            _load_store_command(arguments[0])
+        else:
+            django.setup()
     finally:
         gc.freeze()
         gc.enable()
+
+
+def _load_store_command(name: str) -> None:
+    """The store's own commands show no admin page, and those pages import most features."""
+    from objstore_site.console.admin_app import DeferrableAdminConfig  # noqa: PLC0415
+
+    DeferrableAdminConfig.is_deferred = settings.SETTINGS_MODULE == "objstore_site.settings"
+    django.setup()
+    if package := get_commands().get(name):
+        importlib.import_module(f"{package}.management.commands.{name}")
 
 
 def _refuse_without_store(arguments: list[str]) -> None:

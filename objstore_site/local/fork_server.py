@@ -46,6 +46,7 @@ LOADED_FIRST = (
     "objstore_site.processes.gateway",
     "objstore_site.processes.safety",
     "objstore_site.s3_asgi",
+    "awscrt.checksums",
 )
 LOADED = (
     *LOADED_FIRST,

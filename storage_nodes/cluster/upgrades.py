@@ -8,7 +8,6 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import OperationAborted, StoreError
 from storage_nodes.models import Node
 from storage_nodes.node.keyfile import load
-from storage_nodes.stores.http import HttpNode
 
 _TIMEOUT_S = 5.0
 
@@ -18,6 +17,8 @@ def require_on_all_hosts(feature: str, consequence: str) -> None:
 
     A node that does not answer passes, so that a lost host does not block the operator.
     """
+    from storage_nodes.stores.http import HttpNode  # noqa: PLC0415  few commands get here
+
     running = Node.objects.filter(state=Node.State.UP, last_seen__isnull=False).order_by("name")
     nodes = list(running.values_list("name", "address"))
     if not nodes:

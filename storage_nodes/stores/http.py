@@ -9,11 +9,10 @@ import secrets
 import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlsplit
 from uuid import UUID
 
-import aiohttp
 import orjson
 
 from objstore_core.base import clock
@@ -38,6 +37,10 @@ from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.channel_pool import ChannelPool
 from storage_nodes.stores.link import error_of
 
+# aiohttp takes a fifth of a second to load, and most commands never call a node.
+if TYPE_CHECKING:
+    import aiohttp
+
 _ATTEMPTS = 2
 # One request carries at most this much; the node accepts 16 MiB.
 _MAX_BYTES = 8 << 20
@@ -49,7 +52,7 @@ _MAX_STAT_BYTES = 1024
 _FILE_OPERATIONS = {"create": CREATE, "publish": PUBLISH, "abandon": ABANDON}
 
 
-def _new_socket(address: aiohttp.AddrInfoType) -> socket.socket:
+def _new_socket(address: "aiohttp.AddrInfoType") -> socket.socket:
     connection = socket.socket(*address[:3])
     probe_when_idle(connection)
     return connection
@@ -59,6 +62,8 @@ class HttpNode:
     """A node's address and the pooled connections to it. Belongs to one event loop."""
 
     def __init__(self, address: str, *, secret: bytes, timeout_s: float) -> None:
+        import aiohttp  # noqa: PLC0415
+
         self._address = address.rstrip("/")
         self._secret = secret
         self._timeout_s = timeout_s
@@ -91,6 +96,8 @@ class HttpNode:
         body: bytes | None = None,
     ) -> bytes:
         """The body of a good answer; the node's error otherwise, or NodeUnreachable."""
+        import aiohttp  # noqa: PLC0415
+
         granted = capability.issue(
             self._secret, operation=operation, subject=subject, name=name, now=clock.timestamp()
         )

@@ -37,6 +37,7 @@ from objstore_core.tenants.models import AccessKey, AccountUser, ApiToken, Conso
 
 MAX_RESTORED = 100
 
+admin.autodiscover()  # commands defer it
 site = admin.site
 site.login_form = AdminLoginForm
 site.login_template = "dashboard/login.html"

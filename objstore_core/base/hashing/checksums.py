@@ -17,7 +17,6 @@ from typing import Protocol
 
 import crc32c as _crc32c
 import xxhash
-from awscrt import checksums as _crt
 
 from objstore_core.base.errors import InvalidRequest
 
@@ -71,7 +70,16 @@ def crc32c(piece: Buffer, value: int = 0) -> int:
 
 def crc64nvme(piece: Buffer, value: int = 0) -> int:
     """CRC-64/NVME of `piece`, continued from `value`."""
-    return int(_crt.crc64nvme(piece, value))
+    return int(_native_crc64nvme()(piece, value))
+
+
+@lru_cache(maxsize=1)
+def _native_crc64nvme() -> Callable[[Buffer, int], int]:
+    """Loading awscrt takes a tenth of a second, and most commands compute no checksum."""
+    from awscrt import checksums  # noqa: PLC0415
+
+    function: Callable[[Buffer, int], int] = checksums.crc64nvme
+    return function
 
 
 _CRC_STEPS: dict[str, tuple[Callable[[Buffer, int], int], int]] = {

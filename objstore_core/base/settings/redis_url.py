@@ -10,14 +10,15 @@ import re
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote, urlsplit
 
-import redis
-import redis.asyncio
-from redis.connection import parse_url
-
 from objstore_core.base.errors import ConfigurationError
+
+# Django's settings parse the URL in every command, and few commands need the library.
+if TYPE_CHECKING:
+    import redis
+    import redis.asyncio
 
 _TRANSPORT_OPTIONS = {
     "client_name",
@@ -44,6 +45,7 @@ _TLS_OPTIONS = {
     "ssl_password",
 }
 _SENTINEL_URL = re.compile(r"redis\+sentinel://([^/]*@)?([^/@,]+(?:,[^/@,]+)*)/([\w.-]+)([/?].*)?")
+_PLAIN_SOCKET_URL = re.compile(r"unix://(/[\w./-]+)(?:\?db=([0-9]+))?")
 _VERIFY_MODES = {
     "none": ssl.CERT_NONE,
     "optional": ssl.CERT_OPTIONAL,
@@ -74,7 +76,7 @@ class RedisAddress:
             return cls._parse_sentinel(url)
         scheme = _validated_scheme(url)
         try:
-            values: dict[str, Any] = parse_url(url)  # type: ignore[no-untyped-call]
+            values = _url_values(url)
         except ValueError as error:
             raise ConfigurationError(f"REDIS_URL: {error}") from None
         values.pop("connection_class", None)
@@ -115,12 +117,16 @@ class RedisAddress:
 
     def client(self, *, timeout_s: float) -> redis.Redis:
         """A blocking client. `timeout_s` applies where the URL sets no time-out."""
+        import redis  # noqa: PLC0415
+
         if self.sentinels:
             return cast("redis.Redis", self._primary(redis.Sentinel, timeout_s))
         return redis.Redis(**self._client_arguments(timeout_s))
 
     def async_client(self, *, timeout_s: float) -> redis.asyncio.Redis:
         """An asyncio client. `timeout_s` applies where the URL sets no time-out."""
+        import redis.asyncio  # noqa: PLC0415
+
         if self.sentinels:
             return cast("redis.asyncio.Redis", self._primary(redis.asyncio.Sentinel, timeout_s))
         return redis.asyncio.Redis(**self._client_arguments(timeout_s))
@@ -177,6 +183,15 @@ class RedisAddress:
             **self.tls,
             **self.options,
         }
+
+
+def _url_values(url: str) -> dict[str, Any]:
+    """What redis-py reads from a URL. That of the embedded server is read without the library."""
+    if plain := _PLAIN_SOCKET_URL.fullmatch(url):
+        return {"path": plain[1], "db": int(plain[2] or 0)}
+    from redis.connection import parse_url  # noqa: PLC0415
+
+    return dict(parse_url(url))  # type: ignore[no-untyped-call]
 
 
 def _validated_scheme(url: str) -> str:

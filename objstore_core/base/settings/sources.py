@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore_core.base.settings.file import read_entries
 from objstore_core.base.settings.unprefixed import PASS_PREFIX
 
 CONFIG_VARIABLE = "OBJSTORE_CONFIG"
@@ -105,6 +104,8 @@ def unknown_setting(name: str, known: Iterable[str]) -> str:
 def _file_values(
     path: Path, settings: Sequence[Setting], problems: list[str]
 ) -> dict[str, RawValue]:
+    from objstore_core.base.settings.file import read_entries  # noqa: PLC0415  it loads PyYAML
+
     by_key = {setting.key: setting for setting in settings}
     sections = {setting.section for setting in settings}
     values: dict[str, RawValue] = {}

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from objects.store import Store
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import CellUnavailable
 from objstore_core.base.io import bridge
@@ -13,6 +12,9 @@ from objstore_features.namespace import membership
 from objstore_features.namespace.directory import terms
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.transport import calls
+
+if TYPE_CHECKING:
+    from objects.store import Store
 
 BEHIND_HEADER = "X-Objstore-Cells-Behind"
 # The operation that has a cell pull its changes; `objstore_features.namespace.upkeep` offers it.

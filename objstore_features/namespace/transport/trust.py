@@ -11,7 +11,6 @@ import ssl
 from functools import lru_cache
 
 from objstore_features.namespace.membership import Membership
-from storage_nodes.node import tls
 
 HEADER = b"x-objstore-cell"
 _SERVER_NAME = "cell.objstore.invalid"
@@ -23,6 +22,8 @@ def authority_pem(here: Membership) -> str:
 
 
 def server_context(here: Membership) -> ssl.SSLContext:
+    from storage_nodes.node import tls  # noqa: PLC0415  a single store's commands do without X.509
+
     context = tls.server_context(here.key("authority"), _SERVER_NAME)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     return context
@@ -30,6 +31,8 @@ def server_context(here: Membership) -> ssl.SSLContext:
 
 def renew_certificate(context: ssl.SSLContext, here: Membership) -> None:
     """After the secret has changed."""
+    from storage_nodes.node import tls  # noqa: PLC0415
+
     tls.load_certificate(context, here.key("authority"), _SERVER_NAME)
 
 
@@ -59,4 +62,6 @@ def _credential(secret: bytes, cell: str) -> bytes:
 
 @lru_cache(maxsize=4)
 def _authority_pem(secret: bytes) -> str:
+    from storage_nodes.node import tls  # noqa: PLC0415
+
     return tls.authority_pem(hmac.digest(secret, b"authority", "sha256"))

@@ -18,7 +18,7 @@ from objstore_core.base.errors import InvalidArgument
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.tenants import accounts, limits
 from objstore_core.tenants.management import limit_options
-from objstore_features.namespace import membership, placing, status
+from objstore_features.namespace import membership
 
 
 class Command(NounCommand):
@@ -145,6 +145,8 @@ class Command(NounCommand):
         return shown if membership.load() is None else {**shown, **_placement(options)}
 
     def move(self, options: Options) -> Answer:
+        from objstore_features.namespace import placing  # noqa: PLC0415  only for cells
+
         if options["cancel"]:
             placing.cancel_move(options["name"], ACTOR)
         else:
@@ -158,6 +160,8 @@ class Command(NounCommand):
             return self._set_own(options)
         if self.has_settings(options):
             raise InvalidArgument("Give --standby without other settings.")
+        from objstore_features.namespace import placing  # noqa: PLC0415
+
         cell = None if standby == "none" else standby
         # An earlier release that passes the command on has no such option.
         placing.set_standby(options["name"], cell, ACTOR, options.get("ignore_ties", False))
@@ -219,6 +223,8 @@ def _line(bucket: Bucket) -> dict[str, Any]:
 
 
 def _placement(options: Options) -> dict[str, Any]:
+    from objstore_features.namespace import status  # noqa: PLC0415
+
     found = status.of_bucket(options["name"])
     found = {"name": found.pop("bucket"), **found}
     if not options["json"]:

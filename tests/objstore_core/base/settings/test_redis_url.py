@@ -153,3 +153,13 @@ async def test_every_client_finds_the_primary_through_a_sentinel(server, tmp_pat
     finally:
         sentinel.kill()
         await sentinel.wait()
+
+
+@pytest.mark.parametrize(
+    "url",
+    ["unix:///r.sock", "unix:///a-b/é_1/r.sock?db=012", "unix:////a/../r", "unix:///a%20b?db=3"],
+)
+def test_a_socket_url_is_read_as_redis_py_reads_it(url):
+    address, expected = RedisAddress.parse(url), redis.connection.parse_url(url)
+
+    assert (address.socket_path, address.db) == (expected["path"], expected.get("db", 0))
