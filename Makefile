@@ -8,7 +8,8 @@ ALIASES := $(VENV)/.installed-aliases
 ZENSICAL := $(VENV)/docs/bin/python -m zensical
 FIND_PYTHON = bash requirements/interpreter.sh
 # Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.
-COMPILE = $(PYTHON) -m compileall -q $(dir $(wildcard */__init__.py))
+unexport PYTHONDONTWRITEBYTECODE
+COMPILE = $(PYTHON) -m compileall -q -j 0 $(dir $(wildcard */__init__.py))
 # Three even on two cores, because many tests wait for other processes.
 PYTEST_WORKERS ?= 3
 # Tests run shuffled, the same way each time: what passed here is what passes elsewhere. Other numbers try other orders.
@@ -17,8 +18,7 @@ PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorde
 # TESTS=PATH runs all tests below PATH, whichever of the two suites they belong to (see tests/system.txt).
 TESTS ?=
 SELECT = $(or $(TESTS),--suite $(1) tests)
-# Its leases last seconds, and would end by themselves if other tests' stores shared two cores with it.
-ALONE := tests/cluster/test_three_cells.py
+PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
 .PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench chaos cluster-test deploy-check image-test clients conformance swift-conformance fuzz lock clean
@@ -73,12 +73,11 @@ servers: venv ## Fetch the PostgreSQL and Redis that the tests run on, even if t
 
 test: $(if $(TESTS),venv-test,servers) ## Test every package on real PostgreSQL and Redis, within ten minutes
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) --durations 15 $(call SELECT,main)
+	$(PYTEST) $(call SELECT,main)
 
 test-system: venv-test ## Run the other tests of CI: clusters, faults, upgrades, real clients and a browser
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) --durations 15 $(call SELECT,system) $(if $(TESTS),,--ignore $(ALONE))
-	$(if $(TESTS),,$(PYTHON) -m pytest $(ALONE))
+	$(PYTEST) $(call SELECT,system)
 
 # Measuring slows every process down, hence the longer timeout. A failed test fails the target, but after the report.
 MEASURE = $(COVERAGE) run -m pytest $(PYTEST_FLAGS) --timeout 900 --junitxml build/coverage/$(1).xml $(call SELECT,$(1))
@@ -96,9 +95,9 @@ test-quick: servers ## A part of `test`: the architecture, the lower layers and 
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster or extended)" --suite main tests \
 		$(addprefix --ignore tests/,smoke objstore_site objstore_features objstore_api/s3/live objstore_api/rest objstore_api/swift objstore_api/graphql objstore_api/dashboard)
 
-test-extended: servers ## What CI leaves out: slow whole-store tests, and the manual's examples that need their own store
+test-extended: venv-test ## What CI leaves out: slow whole-store tests, and the manual's examples that need their own store
 	@$(COMPILE)
-	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m extended tests/cluster tests/model tests/objstore_features/namespace/cells tests/manual
+	$(PYTEST) -m extended $(or $(TESTS),tests)
 
 lint: venv-dev ## Check formatting, style and the import layers
 	$(VENV)/bin/ruff format --check .

@@ -60,6 +60,7 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError("unset DJANGO_SETTINGS_MODULE: the tests choose their own settings")
     if hasattr(config, "workerinput"):
         session.join(config.workerinput["workerid"])
+        config.pluginmanager.register(scheduling.Exclusion(session.current().directory))
     else:
         session.begin()
         if config.getoption("numprocesses", None):
@@ -102,6 +103,7 @@ def pytest_collection():
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(20_000)
         gc.enable()
 
 

@@ -31,7 +31,8 @@ def _used() -> set[str]:
     return {
         node.attr
         for path in modules()
-        for node in ast.walk(ast.parse(path.read_text(), str(path)))
+        if "metrics." in (source := path.read_text())
+        for node in ast.walk(ast.parse(source, str(path)))
         if isinstance(node, ast.Attribute)
         and isinstance(node.value, ast.Name)
         and node.value.id == "metrics"

@@ -26,7 +26,7 @@ BUCKET = "clients"
 @pytest.fixture(scope="package")
 def store() -> Iterator[LocalStore]:
     """A store as `make run` starts it."""
-    with running_store(SETTINGS) as running:
+    with running_store(SETTINGS, on_disk=True) as running:
         yield running
 
 

@@ -1,9 +1,7 @@
 """A real `objstore server` with MinIO's LDAP variables, mc and minio-py."""
 
-import os
 import shutil
 import sys
-import tempfile
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -11,6 +9,7 @@ import pytest
 from minio import Minio, S3Error
 from minio.credentials import LdapIdentityProvider
 
+from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.mc import Mc
 from tests.support.slapd import GROUPS, PASSWORD, SERVICE_PASSWORD, running_slapd
@@ -35,15 +34,14 @@ def slapd(tmp_path):
 
 @pytest.fixture
 def store(slapd):
-    with tempfile.TemporaryDirectory(prefix="objstore-test-") as parent:
-        os.chmod(parent, 0o755)
+    with store_directory() as parent:
         store = LocalStore(Path(parent, "data"), SMALL | VARIABLES | slapd.minio_variables)
         store.run_command = [sys.executable, "manage.py", "server", str(store.home)]
         try:
             store.start()
             yield store
         finally:
-            store.stop()
+            store.discard()
 
 
 def test_minios_script_works_and_access_follows_the_directory(store, slapd, tmp_path):

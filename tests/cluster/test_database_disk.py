@@ -19,7 +19,10 @@ _REPORT = """
 
 
 def test_writes_are_refused_while_the_disk_is_full_and_resume_by_themselves():
-    with running_store() as store, psycopg.connect(store.database_url, autocommit=True) as database:
+    with (
+        running_store(on_disk=True) as store,
+        psycopg.connect(store.database_url, autocommit=True) as database,
+    ):
         s3 = client_for(store.access.endpoint, store.access.access_key, store.access.secret_key)
 
         def put(key="probe"):

@@ -5,13 +5,12 @@ import re
 import secrets
 import shutil
 import subprocess
-import tempfile
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
 from tests.support.accounts import client_for, patient_client
+from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 # Packs stay open as long as they do by default, so only a join can end the first host's.
@@ -35,8 +34,7 @@ def hosts(drive_counts):
     # The embedded servers have fixed ports, so each run takes addresses of its own.
     network = f"127.78.{secrets.randbelow(250)}"
     with ExitStack() as stack:
-        root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="objstore-test-")))
-        root.chmod(0o755)
+        root = stack.enter_context(store_directory())
         made = [
             Host(root / f"host{number}", f"{network}.{number}", count)
             for number, count in enumerate(drive_counts, 1)

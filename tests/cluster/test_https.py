@@ -51,6 +51,7 @@ def store(tmp_path_factory):
     store = HttpsStore(home, tmp_path_factory.mktemp("tls") / "server.pem")
     write_certificate(store.pem)
     try:
+        store.skip_migrations()
         store.start()
         yield store
         with store.connect(store.pem):

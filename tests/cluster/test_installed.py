@@ -7,7 +7,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from benchmarks import processes
 from objstore_aliases import MOVED
 from objstore_pytest import temporary_store
 from tests.support.accounts import patient_client
+from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.repository import PACKAGES, REPOSITORY
 
@@ -74,16 +74,14 @@ def add_users_project(directory):
 @pytest.fixture
 def store(installed):
     """Its working directory is a user's project, which is also first on PYTHONPATH."""
-    with tempfile.TemporaryDirectory(prefix="objstore-installed-") as name:
-        directory = Path(name)
-        directory.chmod(0o755)  # as root, PostgreSQL runs as another user
+    with store_directory() as directory:
         add_users_project(directory)
         settings = {**SMALL, "PYTHONPATH": f"{directory}:{installed}"}
         store = LocalStore(directory / "home", settings)
         store.directory = directory
         store.manage_command = [str(installed / "bin/objstore")]
         yield store
-        store.stop()
+        store.discard()
 
 
 def start(store, *arguments):

@@ -1,19 +1,17 @@
 """Replacing a real MinIO while an application writes to it, as docs/how-to/import.md describes."""
 
 import json
-import shutil
 import sys
-import tempfile
 import threading
 from contextlib import ExitStack, suppress
 from itertools import count
-from pathlib import Path
 
 import pytest
 import requests
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.support.accounts import client_for
+from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.mc import Mc
 from tests.support.minio import ROOT, ROOT_VARIABLES, Minio
@@ -178,11 +176,9 @@ def test_an_application_goes_on_with_its_key_after_minio_is_replaced(tmp_path, c
     application.start()
     cleanup.callback(application.stop)
 
-    home = Path(tempfile.mkdtemp(prefix="objstore-test-"))
-    home.chmod(0o755)
-    cleanup.callback(shutil.rmtree, home, ignore_errors=True)
+    home = cleanup.enter_context(store_directory())
     store = ServerStore(home, SMALL | ROOT_VARIABLES | variables)
-    cleanup.callback(store.stop)
+    cleanup.callback(store.discard)
     store.skip_migrations()
     (home / "run").mkdir(exist_ok=True)  # marks the directory as a store's home
     store.serve(spare_port)

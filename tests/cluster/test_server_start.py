@@ -4,13 +4,13 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
 
 from storage_nodes.formats.shard_name import JOURNAL
 from tests.support.accounts import client_for
+from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 pytestmark = pytest.mark.cluster
@@ -34,13 +34,12 @@ VARIABLES = {
 
 @pytest.fixture
 def store():
-    with tempfile.TemporaryDirectory(prefix="objstore-test-") as parent:
-        os.chmod(parent, 0o755)
+    with store_directory() as parent:
         store = LocalStore(Path(parent, "a,b 'c\" $home %41 {é}[*]?#\\\n;x "), SMALL | VARIABLES)
         server = [sys.executable, "manage.py", "server", "--compat", str(store.home)]
         store.run_command = ["nohup", *server]
         yield store
-        store.stop()
+        store.discard()
 
 
 def test_it_starts_among_foreign_variables_and_files_and_after_a_chmod(store):

@@ -64,7 +64,7 @@ def traced_store(folder: Path, settings: dict[str, str]) -> Iterator[LocalStore]
     trace.mkdir()
     quiet = {"OBJSTORE_PACKING_SEAL_AFTER_S": "900", "OBJSTORE_PACKING_OPEN_MAX_S": "900"}
     tracing = {"PYTHONPATH": f"{TRACER}:{REPOSITORY}", "SYNC_TRACE": str(trace)}
-    with running_store({**SMALL, **quiet, **tracing, **settings}) as store:
+    with running_store({**SMALL, **quiet, **tracing, **settings}, on_disk=True) as store:
         asyncio.run(put_objects(store))
         yield store
 

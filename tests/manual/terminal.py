@@ -3,15 +3,14 @@
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.manual.examples import ends_with, examples
+from tests.support.directories import store_directory
 from tests.support.local_store import LocalStore, wait_for
 from tests.support.repository import REPOSITORY
 
@@ -135,12 +134,9 @@ class Terminal:
 
 @contextmanager
 def open_terminal(home="var", **settings):
-    """Not below pytest's temporary directory, which PostgreSQL's account may be unable to enter."""
-    directory = Path(tempfile.mkdtemp(prefix="objstore-test-"))
-    directory.chmod(0o755)
-    terminal = Terminal(directory, settings, home)
-    try:
-        yield terminal
-    finally:
-        terminal.store.kill_everything()
-        shutil.rmtree(directory, ignore_errors=True)
+    with store_directory() as directory:
+        terminal = Terminal(directory, settings, home)
+        try:
+            yield terminal
+        finally:
+            terminal.store.discard()

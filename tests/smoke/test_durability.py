@@ -21,7 +21,7 @@ WHERE s.snapshot IS NOT NULL
 
 
 def test_acknowledged_writes_survive_a_crash(tmp_path):
-    with running_store({**SMALL, **campaign.crash_settings()}) as store:
+    with running_store({**SMALL, **campaign.crash_settings()}, on_disk=True) as store:
         load = Campaign(store, tmp_path / "ledger")
         load.begin()
         load.make_progress(writes=30)
@@ -39,7 +39,7 @@ def test_acknowledged_writes_survive_a_crash(tmp_path):
 
 def test_objects_survive_the_loss_of_the_database_and_a_drive():
     bodies = {"small": b"packed", "large": random.Random(1).randbytes(1_500_000)}
-    with running_store() as store:
+    with running_store(on_disk=True) as store:
         s3 = patient_client(store)
         s3.create_bucket(Bucket="kept")
         for key, body in {**bodies, "deleted": b"gone"}.items():

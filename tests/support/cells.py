@@ -153,17 +153,11 @@ def joined_cells(settings=SMALL, names=("east", "west"), before_start=None):
 
         with ThreadPoolExecutor() as threads:
             first, *others = cells = tuple(threads.map(start, names))
-            stack.callback(_stop_together, *cells)
             first.store.manage("namespace", "init", *_named(first))
             list(threads.map(join, others))
         for cell in cells:
             cell.connect()
         yield cells
-
-
-def _stop_together(*cells):
-    with ThreadPoolExecutor() as threads:
-        list(threads.map(lambda cell: cell.store.stop(), cells))
 
 
 def _named(cell):

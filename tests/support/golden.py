@@ -1,15 +1,14 @@
 """Opening the stores that earlier releases wrote, which `tests/golden` keeps as archives."""
 
 import tarfile
-import tempfile
 from contextlib import contextmanager
-from pathlib import Path
 
 import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from tests.support.directories import store_directory
 from tests.support.local_store import LocalStore
 from tests.support.repository import REPOSITORY
 
@@ -21,9 +20,7 @@ SELECT FROM journal_state s WHERE snapshot IS NOT NULL AND origin = journal_orig
 
 @contextmanager
 def unpacked(release, settings):
-    with tempfile.TemporaryDirectory(prefix="objstore-test-") as directory:
-        home = Path(directory)
-        home.chmod(0o755)
+    with store_directory() as home:
         with tarfile.open(REPOSITORY / "tests" / "golden" / f"store-{release}.tar.xz") as tar:
             tar.extraction_filter = getattr(tarfile, "data_filter", None)
             tar.extractall(home)

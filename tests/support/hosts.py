@@ -4,9 +4,7 @@ import os
 import secrets
 import shutil
 import signal
-import tempfile
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
 import psycopg
 
@@ -14,6 +12,7 @@ from benchmarks import processes
 from objstore_site.failover.reports import read_view
 from objstore_site.hosts import membership
 from tests.support.accounts import client_for
+from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
 SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}
@@ -144,13 +143,10 @@ class Cluster:
 
 @contextmanager
 def cluster_of_hosts(settings=SETTINGS, drives=1):
-    """Not below pytest's temporary directory, which PostgreSQL's account may be unable to enter."""
-    root = Path(tempfile.mkdtemp(prefix="objstore-test-"))
-    root.chmod(0o755)
-    cluster = Cluster(root, settings, drives)
-    try:
-        yield cluster
-    finally:
-        for host in cluster.hosts:
-            host.kill()
-        shutil.rmtree(root, ignore_errors=True)
+    with store_directory() as root:
+        cluster = Cluster(root, settings, drives)
+        try:
+            yield cluster
+        finally:
+            for host in cluster.hosts:
+                host.kill()

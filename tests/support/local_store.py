@@ -12,17 +12,15 @@ from __future__ import annotations
 import json
 import os
 import secrets
-import shutil
 import signal
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -34,6 +32,7 @@ from benchmarks.home import database_url
 from benchmarks.streams import client_context
 from objstore_site.local.home import Home
 from tests.support import session
+from tests.support.directories import store_directory
 from tests.support.repository import REPOSITORY
 
 READY_WITHIN_S = 180.0
@@ -164,6 +163,16 @@ class LocalStore:
         self._runner = None
         self.kill_everything()
 
+    def discard(self) -> None:
+        """End a store that will not start again, without the seconds of an orderly stop."""
+        if "COVERAGE_PROCESS_CONFIG" in os.environ:
+            self.stop()  # a killed process saves no coverage
+            return
+        if self.has_runner():
+            self._runner.send_signal(signal.SIGSTOP)  # or it would restart PostgreSQL
+        _quit_postgres(self.home)
+        self.kill_everything()
+
     def interrupt(self) -> int:
         """What Ctrl-C does; the runner's exit code."""
         assert self._runner is not None
@@ -261,27 +270,33 @@ def running_store(
     *,
     with_swift: bool = False,
     with_sftp: bool = False,
+    on_disk: bool = False,
     before_start: Callable[[LocalStore], None] | None = None,
 ) -> Iterator[LocalStore]:
-    """A started store in a home of its own; stopped and removed afterwards.
+    """A started store in a home of its own; killed and removed afterwards."""
+    with store_directory(on_disk=on_disk) as home:
+        store = LocalStore(home, settings)
+        if with_swift:
+            store.enable_swift()
+        if with_sftp:
+            store.enable_sftp()
+        try:
+            (before_start or LocalStore.skip_migrations)(store)
+            store.start()
+            yield store
+        finally:
+            store.discard()
 
-    Not below pytest's temporary directory: every test run that begins on this machine closes that
-    to other users, and as root PostgreSQL runs as one.
-    """
-    home = Path(tempfile.mkdtemp(prefix="objstore-test-"))
-    home.chmod(0o755)
-    store = LocalStore(home, settings)
-    if with_swift:
-        store.enable_swift()
-    if with_sftp:
-        store.enable_sftp()
-    try:
-        (before_start or LocalStore.skip_migrations)(store)
-        store.start()
-        yield store
-    finally:
-        store.stop()
-        shutil.rmtree(home, ignore_errors=True)
+
+def _quit_postgres(home: Path) -> None:
+    """Unlike SIGKILL, an immediate shutdown frees the server's shared memory."""
+    for pid, role in processes.of_home(home).items():
+        if role == "postgres":
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGQUIT)
+    deadline = time.monotonic() + 2
+    while "postgres" in processes.of_home(home).values() and time.monotonic() < deadline:
+        time.sleep(0.05)
 
 
 def wait_for(
@@ -294,11 +309,13 @@ def wait_for(
     """Ask until the answer is true; AssertionError says what did not come about."""
     deadline = time.monotonic() + within_s
     while True:
+        asked = time.monotonic()
         if answer := question():
             return answer
         if time.monotonic() > deadline:
             raise AssertionError(f"waited {within_s:.0f} s for {what}\n{tail() if tail else ''}")
-        time.sleep(0.1)
+        # A costly question would otherwise take the CPU from the work that it waits for.
+        time.sleep(min(0.1 + 2 * (time.monotonic() - asked), 1.0))
 
 
 def free_ports(count: int) -> list[int]:

@@ -158,7 +158,7 @@ class Run:
         self.start_servers()
         with _locked(self.directory / "template.lock"):
             self._make_template()
-            create_database(self.postgres.url("postgres"), name, template=TEMPLATE)
+        create_database(self.postgres.url("postgres"), name, template=TEMPLATE)
 
     def _make_template(self) -> None:
         done = self.directory / "template.done"
@@ -173,7 +173,7 @@ class Run:
 
     def _migrate(self, url: str) -> None:
         migrated = subprocess.run(
-            [sys.executable, "manage.py", "migrate", "--verbosity", "0"],
+            [sys.executable, "manage.py", "migrate", "--skip-checks", "--verbosity", "0"],
             cwd=REPOSITORY,
             env=self.process_environment(url),
             capture_output=True,

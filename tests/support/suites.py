@@ -14,16 +14,16 @@ SYSTEM_PATHS = tuple(
     for line in (REPOSITORY / "tests" / "system.txt").read_text().splitlines()
     if line and not line.startswith("#")
 )
+_PREFIXES = tuple(f"{path}/" for path in SYSTEM_PATHS)
 
 
 def suite_of(path: str) -> str:
     """The suite of a file, given relative to the repository."""
-    is_system = any(PurePosixPath(path).is_relative_to(entry) for entry in SYSTEM_PATHS)
-    return "system" if is_system else "main"
+    return "system" if f"{path}/".startswith(_PREFIXES) else "main"
 
 
 def may_hold(path: str, suite: str) -> bool:
     """Whether a file or directory can have tests of this suite."""
-    if suite == "system" and any(entry.is_relative_to(path) for entry in SYSTEM_PATHS):
+    if suite == "system" and (path == "." or any(one.startswith(f"{path}/") for one in _PREFIXES)):
         return True
     return suite_of(path) == suite

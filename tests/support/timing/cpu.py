@@ -106,6 +106,8 @@ def _kind(pid, name):
         return name
     if known := re.search(r"^\[(pytest)| -m (pytest|patroni|awscli)", command):
         return known[1] or known[2]
+    if "exec(eval(" in command:  # how xdist starts a worker
+        return "pytest"
     if _COMMAND.search(command):
         return "command"
     return name if (role := role_of(command)) == UNNAMED else role

@@ -32,7 +32,7 @@ _RUN = secrets.token_hex(4)
 @pytest.fixture(scope="package")
 def store() -> Iterator[LocalStore]:
     """A store as `make run` starts it."""
-    with running_store(SETTINGS) as local:
+    with running_store(SETTINGS, on_disk=True) as local:
         yield local
 
 

@@ -5,10 +5,13 @@ import pytest
 from tests.support.cells import joined_cells
 from tests.support.local_store import SMALL
 
+# The pair outlives the delay before a new store's first backup, which no test here needs.
+SETTINGS = SMALL | {"OBJSTORE_JOBS_POLL_S": "0.2", "OBJSTORE_BACKUP_FIRST_AFTER_S": "86400"}
+
 
 @pytest.fixture(scope="package")
 def cells():
-    with joined_cells(SMALL | {"OBJSTORE_JOBS_POLL_S": "0.2"}) as pair:
+    with joined_cells(SETTINGS) as pair:
         yield pair
 
 

@@ -1,9 +1,5 @@
 """A member's home with a real PostgreSQL, but without Patroni or etcd."""
 
-import shutil
-import tempfile
-from pathlib import Path
-
 import pytest
 
 from objstore_core.base.config import Config
@@ -11,17 +7,15 @@ from objstore_site.failover import data_directory
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
 from objstore_site.local.postgres import EmbeddedPostgres
+from tests.support.directories import store_directory
 from tests.support.hosts import loopback_network
 from tests.support.postgres_servers import execute
 
 
 @pytest.fixture
 def root():
-    """Not below pytest's temporary directory, which PostgreSQL's account may be unable to enter."""
-    path = Path(tempfile.mkdtemp(prefix="objstore-test-"))
-    path.chmod(0o755)
-    yield path
-    shutil.rmtree(path, ignore_errors=True)
+    with store_directory() as path:
+        yield path
 
 
 @pytest.fixture
