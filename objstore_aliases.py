@@ -62,6 +62,7 @@ objstore_site.backups -> objstore_site.recovery
 objstore_site.failover.recovery -> objstore_site.recovery.lost_database
 objstore_site.ha -> objstore_site.failover
 storage_nodes.management.commands -> objstore_site.management.commands: cluster
+storage_nodes.stores.memory -> objstore_compat.memory_store
 
 # Paths of 0.1.0 and 0.2.0
 django_common -> objstore_core.django_helpers

@@ -18,7 +18,7 @@ ROOT = Path(__file__).absolute().parents[2]
 PACKAGES = frozenset(
     {
         "objstore_site", "objstore_api", "workers", "objstore_features",
-        "objects", "buckets", "storage_nodes", "objstore_core",
+        "objects", "buckets", "storage_nodes", "objstore_core", "objstore_compat",
     }
 )  # fmt: skip
 _RUN_PINNED = (

@@ -9,6 +9,7 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
+from objstore_core.base.compat import released_name
 from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from objstore_core.django_helpers.admin_lists import KnownValues, LongList
 from objstore_core.jobs import control
@@ -107,3 +108,8 @@ class DatabaseDiskAdmin(ReadOnlyAdmin):
     list_display = ("name", "state", "free_bytes", "size_bytes", "is_standby", "measured")
     search_fields = ("name",)
     ordering = ("name",)
+
+
+def __getattr__(name: str) -> object:
+    locations = {"storage_nodes.journal.admin": ["ChangeAdmin", "KindFilter"]}
+    return released_name(__name__, name, locations)

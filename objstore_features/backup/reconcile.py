@@ -67,7 +67,7 @@ SELECT count(DISTINCT p.upload_id) FROM extent e JOIN part p ON p.id = e.part_id
 
 
 @dataclass
-class Outcome:
+class _OutcomeFields:
     """The fields are an interface: `backup restore --json` prints them."""
 
     shards_from_trash: int = 0
@@ -81,6 +81,16 @@ class Outcome:
     tiers_unreachable: dict[str, str] = field(default_factory=dict)
     collection_paused: bool = False
     notes: list[str] = field(default_factory=list)
+
+
+class Outcome(_OutcomeFields):
+    """What `reconcile` did and found."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        # Release 0.3.0 had no `files_quarantined`, so its fourth argument is `unreadable`.
+        if len(args) > 3 and not isinstance(args[3], int):
+            args = (*args[:2], 0, *args[2:])
+        super().__init__(*args, **kwargs)
 
     @property
     def is_incomplete(self) -> bool:

@@ -8,6 +8,7 @@ import os
 import socket
 import struct
 from contextlib import suppress
+from typing import Any
 from uuid import UUID
 
 import msgspec
@@ -15,6 +16,7 @@ import orjson
 from aiohttp import web
 
 from objstore_core.base import clock
+from objstore_core.base.compat import released_function
 from objstore_core.base.errors import InvalidArgument, NodeUnreachable, StoreError
 from objstore_core.base.io.keepalive import probe_when_idle
 from objstore_core.base.io.malloc import page_aligned, unfilled
@@ -72,15 +74,22 @@ class ChannelServer:
         session: Session | None,
         slot: Slot,
         secret: bytes,
-        drive_id: UUID,
-        files: OpenFiles,
+        *args: Any,
+        **kwargs: Any,
     ) -> None:
+        """The last arguments are `drive_id` and `files`, or `find_file` as in release 0.3.0."""
+        if len(args) + len(kwargs) == 1:
+            adapt = released_function("objstore_compat.channel", "CallbackFiles")
+            args, kwargs = (slot.uuid, adapt(*args, **kwargs)), {}
         self._socket, self._slot, self._secret = connection, slot, secret
-        self._drive_id, self._files = drive_id, files
+        self._set_files(*args, **kwargs)
         self._tls = session and TlsSocket(connection, session, session.incoming, session.outgoing)
         self._input = io.BufferedReader(self._tls) if self._tls else connection.makefile("rb")
         self._send = (self._tls or connection).sendall
         self._tickets: dict[tuple[str, bytes], tuple[FileName, str, int]] = {}
+
+    def _set_files(self, drive_id: UUID, files: OpenFiles) -> None:
+        self._drive_id, self._files = drive_id, files
 
     def serve(self, idle_s: int) -> None:
         """Until the client leaves, is idle or breaks the protocol."""

@@ -14,6 +14,7 @@ window. Who reads what is deleted meanwhile gets all of it, as long as the trash
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from typing import Any
 from uuid import UUID
 
 from objstore_core.base.errors import NotEnoughShards, StoreError
@@ -49,7 +50,14 @@ class Stream:
         "_windows",
     )
 
-    def __init__(
+    def __init__(self, reader: Reader, *args: Any, **kwargs: Any) -> None:
+        """Takes the arguments of `_initialize`, and ignores `threads`, the second in 0.3.0."""
+        kwargs.pop("threads", None)
+        if args and not isinstance(args[0], Sequence):
+            args = args[1:]
+        self._initialize(reader, *args, **kwargs)
+
+    def _initialize(
         self,
         reader: Reader,
         locateds: Sequence[Located],

@@ -18,7 +18,7 @@ GOLDEN = REPOSITORY / "tests" / "golden"
 # A later release deleted these, and has nothing in their place.
 DELETED = {
     "core.ring", "rest.rate_limits", "s3.controlling", "s3.existing", "s3.handlers.existing",
-    "s3.handlers.expiration", "s3.ownership", "s3.permission", "storage_nodes.stores.memory",
+    "s3.handlers.expiration", "s3.ownership", "s3.permission",
 }  # fmt: skip
 IMPORT_ALL = """
 import importlib, sys, django

@@ -15,6 +15,7 @@ from celery.beat import Scheduler
 from django.db import Error, connection
 
 from objstore_core.base import clock
+from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import FAMILIES
@@ -83,3 +84,7 @@ class RowScheduler(Scheduler):
     def close(self) -> None:
         """Nothing is kept that would have to be written down."""
         connection.close()
+
+
+def __getattr__(name: str) -> object:
+    return released_name(__name__, name, {"objstore_compat.constants": ["QUEUE"]})

@@ -37,7 +37,7 @@ def explain(
     key: str | None = None,
     version_id: str | None = None,
     conditions: Mapping[str, str | None],
-    locate_table: Callable[[BucketView, str], str],
+    locate_table: Callable[[BucketView, str], str] | None = None,
     bucket_policy: drafts.Document | None = None,
     user_policy: drafts.Document | None = None,
     inline_policies: Mapping[str, drafts.Document] | None = None,
@@ -81,6 +81,8 @@ def explain(
     parameters = Parameters(version_id=version_id)
     who = Requester(None, client)
     if known in TABLE_ACTIONS:
+        if locate_table is None:
+            raise InvalidArgument(f"The action {action!r} needs `locate_table`.", field="action")
         if view is None or not view.plan.is_warehouse:
             raise InvalidArgument("The bucket's Iceberg catalog is not on.", field="bucket")
         if caller is None:

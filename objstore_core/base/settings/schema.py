@@ -62,13 +62,13 @@ class Config:
     redis: Redis
     s3: S3
     swift: Swift
-    sftp: Sftp
+    sftp: Sftp = field(default_factory=Sftp)
     namespace: Namespace
     console: Console
     graphql: Graphql
     oidc: Oidc
     tls: Tls
-    outbound: Outbound
+    outbound: Outbound = field(default_factory=Outbound)
     proxy: Proxy
     metrics: Metrics
     nodes: Nodes

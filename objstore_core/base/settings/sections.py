@@ -10,9 +10,10 @@ generated from here. What operators change at run time (weights, pauses) are row
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import Field, dataclass, field
 from pathlib import Path
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, get_type_hints
 
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings import values as text
@@ -32,7 +33,19 @@ def setting(
 
     A field whose name ends in `_s` is in seconds and also accepts units, such as `5m`.
     """
-    return field(metadata={"default": default, "doc": doc, "kind": kind, "env": env})
+    metadata = {"default": default, "doc": doc, "kind": kind, "env": env}
+    if "$home" in default:
+        return field(metadata=metadata)
+    # Optional, so that a new setting does not break code that constructs its section.
+    declared: Any = field(default_factory=lambda: _parsed_default(declared), metadata=metadata)
+    return declared
+
+
+def _parsed_default(declared: Field[Any]) -> object:
+    annotated = SimpleNamespace(__annotations__={"value": declared.type})
+    parse = declared.metadata["kind"] or text.BY_TYPE[get_type_hints(annotated, globals())["value"]]
+    default = declared.metadata["default"]
+    return parse(text.without_time_units(default) if declared.name.endswith("_s") else default)
 
 
 def drive_reserve(size_bytes: int, fraction: float, reserve_bytes: int | None) -> int:

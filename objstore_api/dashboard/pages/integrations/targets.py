@@ -86,6 +86,7 @@ class TargetForm(IntegrationForm):
         help_text="Leave it empty to have one generated. Until then, Test signs with a random one.",
     )
     token = SecretField(label="Bearer token", required=False, help_text="Optional.")
+    remove_token = forms.BooleanField(label="Remove the stored token", required=False)
     stream = forms.CharField(initial=Destination.stream)
     task = forms.CharField(help_text="Such as app.tasks.on_upload.")
     queue = forms.CharField(initial=Destination.queue)
@@ -93,6 +94,7 @@ class TargetForm(IntegrationForm):
     tenant = tenant_field("A shared target's receiver must check which bucket each event is from.")
 
     def adapt(self) -> None:
+        self.drop("remove_token")  # a released field, added again below if a token is stored
         for names in _OWN_FIELDS.values():
             self.drop(*(name for name in names if name not in _OWN_FIELDS.get(self.kind, ())))
         self.fields.update(

@@ -1,0 +1,22 @@
+"""Lazy access to names that an earlier release offered and today's code does not use."""
+
+from collections.abc import Callable, Mapping, Sequence
+from importlib import import_module
+from typing import Any
+
+
+def released_name(module: str, name: str, locations: Mapping[str, Sequence[str]]) -> object:
+    """Implement a module's `__getattr__`. `locations` lists the names that other modules hold."""
+    for location, names in locations.items():
+        if name in names:
+            return getattr(import_module(location), name)
+    raise AttributeError(f"module {module!r} has no attribute {name!r}")
+
+
+def released_function(location: str, name: str) -> Callable[..., Any]:
+    """Return a function or method whose module is imported at the first call."""
+
+    def call(*args: Any, **kwargs: Any) -> Any:
+        return getattr(import_module(location), name)(*args, **kwargs)
+
+    return call
