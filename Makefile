@@ -99,10 +99,11 @@ test-extended: venv-test ## What CI leaves out: slow whole-store tests, and the 
 	@$(COMPILE)
 	$(PYTEST) -m extended $(or $(TESTS),tests)
 
-lint: venv-dev ## Check formatting, style and the import layers
+lint: venv-dev ## Check formatting, style, the import layers and the released Python names
 	$(VENV)/bin/ruff format --check .
 	$(VENV)/bin/ruff check .
 	$(VENV)/bin/lint-imports
+	$(PYTHON) -m tests.released_api
 
 format: venv-dev ## Format the code and apply automatic lint fixes
 	$(VENV)/bin/ruff format .
