@@ -21,7 +21,7 @@ SELECT = $(or $(TESTS),--suite $(1) tests)
 PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench chaos cluster-test deploy-check image-test clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench chaos release-check cluster-test deploy-check image-test clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -131,6 +131,9 @@ bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory
 
 chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
 	$(PYTHON) -m tests.chaos $(ARGS)
+
+release-check: venv ## As root: run all that a release must pass, in parts; it resumes, and ARGS=--list shows the results
+	@exec $(PYTHON) -m tests.release_check $(ARGS)
 
 cluster-test: venv ## As root: three hosts that are killed, cut off and wiped under load
 	$(PYTHON) -m tests.hosts $(ARGS)

@@ -100,6 +100,7 @@ nav:
   - Reference:
       - commands.md
       - configuration.md
+      - python-api.md
       - outbound.md
       - server-upgrades.md
       - s3-compatibility.md
@@ -110,6 +111,7 @@ nav:
       - repository/ARCHITECTURE.md
       - adr/README.md
       - testing.md
+      - release-check.md
       - change-feed.md
       - Formats:
           - Overview: formats/README.md
