@@ -16,6 +16,7 @@ from pathlib import Path
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
+from objstore_site.locks import has_runner_exited
 
 # Longer than a failover takes, and shorter than a request may stall.
 FAILOVER_WAIT_S = 20
@@ -60,13 +61,15 @@ def forget_servers(home: Path) -> None:
 
 
 def read_servers(home: Path) -> Servers | None:
-    """What the last run of this home left, or None."""
+    """The addresses that the home's runner recorded; None once it has stopped or was killed."""
     try:
         found = json.loads(servers_file(home).read_text())
-    except FileNotFoundError:
+    except (FileNotFoundError, ValueError):
         return None
     except OSError as why:
         raise ConfigurationError(f"{home} cannot be read: {why.strerror}") from why
+    if has_runner_exited(home):
+        return None
     return Servers(
         database_url=found["database_url"],
         redis_url=found["redis_url"],

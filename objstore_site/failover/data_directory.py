@@ -18,9 +18,11 @@ from objstore_core.base.io.files import replace_durably
 from objstore_site.failover import clones
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
+from objstore_site.hosts.membership import POSTGRES_PORT
 from objstore_site.local import database_path, privileges, wal
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
 from storage_nodes.journal.timelines import RECOVERY_MARK
 
 _REPLACING = "replacing"
@@ -199,6 +201,11 @@ def make_ready_to_start(site: Site) -> None:
     for directory in (site.home.database, site.postgres_sockets):
         directory.mkdir(parents=True, exist_ok=True)
         privileges.own(directory, account)
+    # Patroni adopts a server that it can see, but would start a second beside one that it cannot.
+    lock = DataDirectoryLock(site.home.database, site.postgres_sockets, POSTGRES_PORT)
+    with lock.acquire() as descriptor:
+        if descriptor is None and not lock.has_local_process():
+            raise RuntimeError(in_use_message(lock.data))
 
 
 def _found(site: Site) -> None:

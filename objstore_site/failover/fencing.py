@@ -16,9 +16,11 @@ import psutil
 from objstore_core.base import clock
 from objstore_site.failover.etcd import LEADER, PATRONI_CONFIG, Etcd, EtcdError
 from objstore_site.failover.guards import Patroni
+from objstore_site.failover.members import patroni_file
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
+from objstore_site.local import pid_files
 from objstore_site.local.postgres import EmbeddedPostgres
 
 log = logging.getLogger("objstore_site.ha.guards")
@@ -123,7 +125,7 @@ def stop_primary(site: Site) -> None:
     with suppress(psutil.Error):
         if postmaster := _postmaster(site):
             postmaster.send_signal(signal.SIGQUIT)
-    with suppress(OSError, ValueError, psutil.Error):
-        process = psutil.Process(int((site.home.run / "patroni.pid").read_text()))
-        if "patroni" in process.cmdline():
+    with suppress(psutil.Error):
+        process = pid_files.named_process(site.home.run / "patroni.pid")
+        if process and process.cmdline()[-2:] == ["patroni", str(patroni_file(site.config))]:
             process.kill()

@@ -11,6 +11,7 @@ from objstore_core.base import clock
 from objstore_site.failover.roster import Profile, Roster
 from objstore_site.failover.rotation import Progress
 from objstore_site.hosts.network import bracketed
+from objstore_site.locks import has_runner_exited
 
 # An agent writes its view about once a second.
 _STALE_AFTER_S = 15.0
@@ -112,4 +113,5 @@ def read_view(home: Path) -> View | None:
         view = msgspec.json.decode(view_file(home).read_bytes(), type=View)
     except (OSError, msgspec.DecodeError):
         return None
-    return view if abs(clock.timestamp() - view.written_at) < _STALE_AFTER_S else None
+    is_fresh = abs(clock.timestamp() - view.written_at) < _STALE_AFTER_S
+    return view if is_fresh and not has_runner_exited(home) else None

@@ -19,7 +19,7 @@ from objstore_site.failover.roster import Host, Role, Roster
 from objstore_site.failover.site import Site
 from objstore_site.local import database_path, postgres_upgrade, programs
 from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
 from objstore_site.local.waiting import NotInTime, wait_until
 
 _PAUSED_WITHIN_S = 300.0
@@ -36,8 +36,8 @@ def upgrade(config: Config, major: int, say: Callable[[str], None]) -> Path:
     _require_older(home, major)
     home.prepare()
     home.lock()
-    if EmbeddedPostgres(home.database, home.sockets() / "postgresql").postmaster():
-        raise InvalidRequest("PostgreSQL is still running. Stop it first.")
+    if DataDirectoryLock(home.database, home.sockets() / "postgresql").is_in_use():
+        raise InvalidRequest(in_use_message(home.database))
     upgraded, data = _build(home, major, say), home.database
     former = data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}")
     # In one step, since a start that found no data directory would create an empty database.

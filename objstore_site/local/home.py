@@ -6,7 +6,6 @@ Not here: what the processes keep in it.
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import os
 import re
@@ -15,8 +14,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore_core.base.config import Nodes
+from objstore_site import locks
 from objstore_site.local import ballast, database_path, temporary
 from objstore_site.local.complaint import Complaint
+from objstore_site.local.waiting import NotInTime, wait_until
+from objstore_site.running import forget_servers
 
 # Starting needs room for a database, its log and a few drives' first files.
 ROOM_TO_START = 128 << 20
@@ -26,6 +28,8 @@ ROOM_TO_RESTART = 2 << 20
 _UNFIT_FOR_SOCKETS = re.compile(r"[,\x00-\x1f]")
 # A Unix socket's whole path must fit in 107 bytes; PostgreSQL's has the longest name.
 LONGEST_SOCKET_DIRECTORY = 107 - len("/.s.PGSQL.5432")
+# Commands hold the lock for a moment to test it, and a killed runner takes a moment to exit.
+_LOCK_TIMEOUT_S = 1.0
 
 
 @dataclass
@@ -106,16 +110,17 @@ class Home:
 
     def lock(self) -> None:
         """Be the only runner of this home until this process ends."""
-        descriptor = os.open(self.run / "runner.lock", os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
+        descriptor = os.open(locks.runner_lock(self.path), os.O_CREAT | os.O_RDWR, 0o600)
         try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+            wait_until(lambda: locks.try_lock(descriptor), what="", timeout_s=_LOCK_TIMEOUT_S)
+        except NotInTime:
             pid = os.pread(descriptor, 32, 0).decode().strip() or "unknown"
             os.close(descriptor)
             raise Complaint(
                 f"A store is already running in {self.path} (process {pid}). Stop it first."
                 " A second store needs its own OBJSTORE_HOME and ports."
             ) from None
+        forget_servers(self.path)  # a killed runner's record would count again under our lock
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
         self._lock = descriptor

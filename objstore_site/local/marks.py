@@ -18,7 +18,8 @@ def marked(home: Path) -> list[psutil.Process]:
     found = []
     for process in psutil.process_iter():
         try:
-            if process.environ().get(MARK) == str(home) and _lives(process):
+            is_marked = process.environ().get(MARK) == str(home)
+            if is_marked and _lives(process) and _shares(process, home):
                 found.append(process)
         except (psutil.Error, OSError):
             continue
@@ -40,6 +41,14 @@ def end_marked(home: Path, *, grace_s: float) -> list[str]:
 
 def _lives(process: psutil.Process) -> bool:
     return bool(process.status() != psutil.STATUS_ZOMBIE)
+
+
+def _shares(process: psutil.Process, home: Path) -> bool:
+    """False for a process of another container that has another volume at the same path."""
+    try:
+        return home.samefile(f"/proc/{process.pid}/root{home.absolute()}")
+    except FileNotFoundError:
+        return not home.exists()
 
 
 def _title(process: psutil.Process) -> str:

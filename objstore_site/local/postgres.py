@@ -32,12 +32,14 @@ from objstore_site.local import (
     database_path,
     ownership,
     passwd_entry,
+    pid_files,
     postgres_failure,
     privileges,
     programs,
     startup_progress,
 )
 from objstore_site.local.home import LONGEST_SOCKET_DIRECTORY
+from objstore_site.local.postgres_lock import DEFAULT_PORT, DataDirectoryLock, in_use_message
 from objstore_site.local.waiting import NotInTime, wait_until
 
 USER = "objstore"
@@ -146,14 +148,15 @@ class EmbeddedPostgres:
         limits only the time without progress.
         """
         account = privileges.server_account()
-        self._prepare(account)
+        if not (self.data / "PG_VERSION").exists():
+            self.initialize(None)
         self.process = None
 
         def answers() -> bool:
             if not is_alive(self.process):
                 self._refuse_a_failed_start()
-                self.process = self.postmaster() or self._launch(account)
-            return self._answers()
+                self.process = self.postmaster() or self._launch_if_unused(account)
+            return self.process is not None and self._answers()
 
         self._wait_while_progressing(answers, timeout_s)
         if self.shared is not None:
@@ -167,14 +170,7 @@ class EmbeddedPostgres:
 
     def postmaster(self) -> psutil.Process | None:
         """The living postmaster of this data directory, whoever started it."""
-        try:
-            pid = int((self.data / "postmaster.pid").read_text().split()[0])
-            found = psutil.Process(pid)
-            ours = found.name().startswith("postgres") and found.cwd() == str(self.data.resolve())
-        except (FileNotFoundError, ValueError, IndexError, psutil.Error):
-            return None
-        alive = ours and found.status() != psutil.STATUS_ZOMBIE
-        return found if alive else None
+        return pid_files.owner(self.data / "postmaster.pid", "postgres")
 
     def stop(self, *, timeout_s: float = 60) -> None:
         """Fast shutdown: sessions are ended, a checkpoint is written; then kill what would not
@@ -193,6 +189,11 @@ class EmbeddedPostgres:
         except psutil.NoSuchProcess:
             pass
 
+    @property
+    def _lock(self) -> DataDirectoryLock:
+        port = int(self.settings.get("port", DEFAULT_PORT))
+        return DataDirectoryLock(self.data, self.sockets, port)
+
     def _wait_while_progressing(self, is_done: Callable[[], bool], timeout_s: float) -> None:
         last, advanced_at, reported_at = None, monotonic(), monotonic()
         while True:
@@ -210,16 +211,13 @@ class EmbeddedPostgres:
                 self.on_progress(progress.text)
 
     def _prepare(self, account: privileges.Account | None) -> None:
-        if (self.data / "PG_VERSION").exists() and self.postmaster() is None:
-            ownership.repair_database(self.data, account)
+        ownership.repair_database(self.data, account)
         if account is None and self.sockets.exists() and self.sockets.stat().st_uid != os.geteuid():
             for stale in self.sockets.glob(".s.PGSQL.*"):
                 stale.unlink()
             self.sockets.rmdir()
         self.sockets.mkdir(parents=True, exist_ok=True)
         privileges.own(self.sockets, account)
-        if not (self.data / "PG_VERSION").exists():
-            self.initialize(None)
 
     def initialize(self, major: int | None) -> None:
         """Make the data directory, for this major version or the default one."""
@@ -249,7 +247,19 @@ class EmbeddedPostgres:
         draft.rename(self.data)
         database_path.sync_directory(self.data.parent)
 
-    def _launch(self, account: privileges.Account | None) -> subprocess.Popen[bytes]:
+    def _launch_if_unused(
+        self, account: privileges.Account | None
+    ) -> subprocess.Popen[bytes] | None:
+        if not self._lock.is_in_use():
+            self._prepare(account)  # before locking, because it may replace the directory
+            with self._lock.acquire() as lock:
+                if lock is not None:
+                    return self._launch(account, lock)
+        self._lock.end_orphaned_backends()
+        self._last_failure = in_use_message(self.data)
+        return None
+
+    def _launch(self, account: privileges.Account | None, lock: int) -> subprocess.Popen[bytes]:
         options = {**self.settings, "unix_socket_directories": str(self.sockets)}
         if self.shared is not None and not self._is_private:
             # initdb's own file trusts connections from loopback.
@@ -280,7 +290,8 @@ class EmbeddedPostgres:
                 preexec_fn=privileges.becoming(
                     account, [postgres, self.data / "x"], at_parents_death=signal.SIGINT
                 ),
-                env=_environment() | postgres_failure.stale_lock_variables(self.data),
+                pass_fds=[lock],
+                env=_environment(),
                 cwd="/",
             )
         finally:
@@ -327,7 +338,10 @@ def is_alive(server: psutil.Process | subprocess.Popen[bytes] | None) -> bool:
         return False
     if isinstance(server, subprocess.Popen):
         return server.poll() is None
-    return bool(server.is_running() and server.status() != psutil.STATUS_ZOMBIE)
+    try:
+        return bool(server.is_running() and server.status() != psutil.STATUS_ZOMBIE)
+    except psutil.NoSuchProcess:
+        return False
 
 
 def create_database(url: str, name: str, *, template: str = "template0") -> None:

@@ -14,7 +14,7 @@ import psutil
 from objstore_core.base.config import environment
 from objstore_core.base.io.files import replace_durably
 from objstore_site.hosts.membership import REDIS_PORT, Membership
-from objstore_site.local import privileges, programs
+from objstore_site.local import pid_files, privileges, programs
 from objstore_site.local.postgres import is_alive
 from objstore_site.local.waiting import wait_until
 
@@ -63,12 +63,7 @@ class EmbeddedRedis:
 
     def survivor(self) -> psutil.Process | None:
         """The living redis-server of this directory, whoever started it."""
-        try:
-            found = psutil.Process(int((self.directory / "redis.pid").read_text()))
-            ours = "redis-server" in found.name() and found.cwd() == str(self.directory.resolve())
-        except (FileNotFoundError, ValueError, psutil.Error):
-            return None
-        return found if ours and found.status() != psutil.STATUS_ZOMBIE else None
+        return pid_files.owner(self.directory / "redis.pid", "redis-server")
 
     def ask_to_stop(self) -> None:
         """Begin to stop a server that we started, so that `stop` need not wait for it."""

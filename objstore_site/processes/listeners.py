@@ -55,7 +55,7 @@ def read(config: Config, role: str) -> Listener | None:
     """What the role noted at its last start. Releases before 0.3.0 noted nothing."""
     try:
         return Listener(**json.loads(_file(config, role).read_bytes()))
-    except FileNotFoundError:
+    except (FileNotFoundError, ValueError):
         return None
 
 

@@ -19,7 +19,7 @@ from objstore_features.backup.destinations.opening import find_backups, served_d
 from objstore_features.backup.postgres import recovery
 from objstore_site.local import database_path, privileges
 from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
 from objstore_site.recovery import procedure
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
@@ -146,8 +146,8 @@ def lock_stopped_home() -> Path:
     refuse_other_owner(home.database)
     home.prepare()
     home.lock()
-    if server := EmbeddedPostgres(home.database, home.sockets() / "postgresql").postmaster():
-        raise BackupError(f"PostgreSQL is still running (process {server.pid}). Stop it first.")
+    if DataDirectoryLock(home.database, home.sockets() / "postgresql").is_in_use():
+        raise BackupError(in_use_message(home.database))
     # A link to another disk stays, and the directory behind it is replaced.
     database_path.make_renamable(home.database_entry)
     return home.database.resolve()

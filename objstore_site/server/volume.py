@@ -11,6 +11,7 @@ from pathlib import Path
 from objstore_site.local import ballast, ownership, privileges
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.home import Home
+from objstore_site.local.postgres_lock import DataDirectoryLock
 from objstore_site.server import record
 
 
@@ -29,7 +30,7 @@ def prepare(home: Home, first_buckets: Sequence[str], *, is_filtered: bool) -> N
     for secret in (home.path / "keys", *home.path.glob("keys/*"), home.credentials, home.logs):
         _revoke(secret, stat.S_IRWXO)
     _revoke(home.run, stat.S_IWOTH)
-    _hand_over_database(home.database)
+    _hand_over_database(home)
     ballast.keep(home.path)
 
 
@@ -40,10 +41,13 @@ def _revoke(path: Path, bits: int) -> None:
             path.chmod(mode & ~bits)
 
 
-def _hand_over_database(data: Path) -> None:
+def _hand_over_database(home: Home) -> None:
     """Root may start a volume that another user ran before."""
-    if os.geteuid() != 0 or not data.is_dir() or (data / "postmaster.pid").exists():
+    data = home.database
+    if os.geteuid() != 0 or not data.is_dir():
         return
     account = privileges.server_account()
-    if account is not None and data.stat().st_uid != account.uid:
+    if account is None or data.stat().st_uid == account.uid:
+        return
+    if not DataDirectoryLock(data, home.sockets() / "postgresql").is_in_use():
         ownership.give_tree(data, account)

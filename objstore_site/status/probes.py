@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator
-from pathlib import Path
 from typing import Any
 
-import psutil
 from django.db import DatabaseError, ProgrammingError, connection, transaction
 
 from objects.services.reports import availability
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_features.backup import status as backup_status
+from objstore_site import locks
 from objstore_site.processes import listeners, readiness, safety
 from objstore_site.recovery import findings as backup_findings
 from objstore_site.serve import ROLES
@@ -33,7 +32,7 @@ _DOCTOR = "Run `objstore doctor`."
 def examine(config: Config) -> Report:
     """The state of the store, also if it is stopped or its database is down."""
     roles = [role for role in ROLES if readiness.is_running(config, role)]
-    has_runner = _has_runner(config.home)
+    has_runner = bool(locks.is_locked(locks.runner_lock(config.home)))
     report = Report(home=str(config.home), processes=roles)
     database_problem = _add_cluster(report, config)
     if not (roles or has_runner or (report.nodes and report.nodes["up"])):
@@ -47,16 +46,6 @@ def examine(config: Config) -> Report:
     _add_endpoints(report, config)
     report.problems += _process_problems(config, roles, has_runner)
     return report
-
-
-def _has_runner(home: Path) -> bool:
-    """Without touching the runner's lock, which could keep a store from starting."""
-    lock = (home / "run" / "runner.lock").resolve()
-    try:
-        files = psutil.Process(int(lock.read_text())).open_files()
-    except (OSError, ValueError, psutil.Error):
-        return False
-    return any(file.path == str(lock) for file in files)
 
 
 def _process_problems(config: Config, roles: list[str], has_runner: bool) -> Iterator[Problem]:
