@@ -56,7 +56,7 @@ class DataDirectoryLock:
     def has_local_process(self) -> bool:
         """Whether a process of the directory's server is visible in this PID namespace."""
         named = pid_files.named_process(self.data / "postmaster.pid")
-        # Root in a container usually may not inspect another user's processes.
+        # A process that we may not inspect counts if it belongs to the directory's owner.
         if named and pid_files.runs_in(named, "postgres", self.data) is None:
             with suppress(psutil.NoSuchProcess):
                 if named.uids().effective == self.data.stat().st_uid:

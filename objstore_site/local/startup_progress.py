@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from contextlib import suppress
 from dataclasses import dataclass
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import psutil
 
-from objstore_site.local import wal
+from objstore_site.local import pid_files, wal
 
 _STARTUP = re.compile(r"postgres: (\S+: )?startup\b")
 _CHECKPOINTER = re.compile(r"postgres: (\S+: )?checkpointer\b")
@@ -61,7 +60,7 @@ def _processes(data: Path) -> tuple[psutil.Process | None, list[psutil.Process]]
     try:
         pid = int((data / "postmaster.pid").read_text().split()[0])
         server = psutil.Process(abs(pid))
-        if server.cwd() != os.path.realpath(data):
+        if not pid_files.has_working_directory(server, data):
             return None, []
         if pid < 0:  # single-user mode, in which Patroni recovers a former primary
             return server, []
@@ -78,11 +77,17 @@ def _processes(data: Path) -> tuple[psutil.Process | None, list[psutil.Process]]
 def _current_segment(process: psutil.Process) -> str:
     if in_title := wal.SEGMENT_NAME.search(" ".join(process.cmdline())):
         return in_title[0]
-    names = (Path(file.path).name for file in process.open_files())
+    try:
+        names = [Path(file.path).name for file in process.open_files()]
+    except psutil.AccessDenied:
+        return ""
     return max(filter(wal.SEGMENT_NAME.fullmatch, names), default="")
 
 
 def _work(process: psutil.Process) -> object:
-    # Not every kernel counts a process's I/O.
-    counters = process.io_counters() if hasattr(process, "io_counters") else None
+    # Not every kernel counts a process's I/O, and root needs CAP_SYS_PTRACE to read the count.
+    try:
+        counters = process.io_counters() if hasattr(process, "io_counters") else None
+    except psutil.AccessDenied:
+        counters = None
     return process.cpu_times(), counters
