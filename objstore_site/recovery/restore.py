@@ -20,7 +20,7 @@ from objstore_features.backup.postgres import recovery
 from objstore_site.local import database_path, privileges
 from objstore_site.local.home import Home
 from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
-from objstore_site.recovery import procedure
+from objstore_site.recovery import last_changes, procedure
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
 
@@ -46,6 +46,8 @@ class Restored:
     outcome: reconcile.Outcome | None = None
     drives_refused: dict[str, str] = field(default_factory=dict)
     warning: str = ""
+    # Set if the last changes of the previous database may be missing.
+    last_changes_warning: str = ""
     recovered: procedure.Result = field(default_factory=procedure.Result)
 
 
@@ -76,13 +78,15 @@ def restore_into(
     dry_run: bool = False,
     restore_access: bool = False,
     accept_gaps: bool = False,
+    previous: last_changes.Previous | None = None,
     say: Callable[[str], object] = lambda text: None,
 ) -> Restored:
     """Make `data` the cleanly stopped data directory of the store as it was at `to`.
 
     Without `to`, it is rolled forward from the journal. With it, later protection is kept.
     `directories` are all drives of the store (`open_drives`), and no server may run in `data`. An
-    existing directory is renamed, and only after everything else has succeeded.
+    existing directory is renamed, and only after everything else has succeeded. The last changes
+    of the `previous` database are journaled first, except in a dry run.
     """
     with find_backups(opened=directories) as destination:
         entry = catalog.read(destination).choose(to, backup_id)
@@ -96,6 +100,12 @@ def restore_into(
         )
         say(f"Backup {entry.id} ({entry.state}) restores to {time_text(result.restored_to)}.")
         say(describe_horizon(result))
+        if previous is not None and dry_run:
+            say("A dry run leaves out any changes that the database has not yet journaled.")
+        elif previous is not None:
+            result.last_changes_warning = last_changes.copy_to_journal(
+                previous, directories, accept_gaps=accept_gaps
+            )
         if dry_run and to is None:
             return result
         plan = procedure.Plan(

@@ -23,7 +23,7 @@ def create_durably(path: Path, text: str) -> None:
     _sync_folder(path)
 
 
-def replace_durably(path: Path, text: str, *, like: os.stat_result | None = None) -> None:
+def replace_durably(path: Path, text: str | bytes, *, like: os.stat_result | None = None) -> None:
     """The file has this text, whatever it had before; and the owner and mode of `like`."""
     draft = _draft(path, text, like)
     try:
@@ -34,11 +34,11 @@ def replace_durably(path: Path, text: str, *, like: os.stat_result | None = None
     _sync_folder(path)
 
 
-def _draft(path: Path, text: str, like: os.stat_result | None = None) -> Path:
+def _draft(path: Path, text: str | bytes, like: os.stat_result | None = None) -> Path:
     # mkstemp makes it with mode 0600.
     fd, draft = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
     try:
-        with os.fdopen(fd, "w") as out:
+        with os.fdopen(fd, "wb" if isinstance(text, bytes) else "w") as out:
             if like is not None:
                 os.fchown(fd, like.st_uid, like.st_gid)
                 os.fchmod(fd, like.st_mode & 0o777)

@@ -41,8 +41,8 @@ from objstore_features.backup.postgres import primary as primaries
 from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
+from objstore_site.recovery import last_changes, report, restore
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.recovery import report, restore
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, flush_journal
 from objstore_site.running import servers_file
 from storage_nodes.cluster.status_text import size_text
@@ -188,6 +188,11 @@ class Command(NounCommand):
         if options["into"] and (data.exists() or not data.parent.is_dir()):
             raise CommandError("--into needs a new directory whose parent exists.")
         directories, refused = restore.open_drives(_paths(options), options["node"])
+        previous: last_changes.Previous | None = None
+        if not options["into"]:
+            previous = last_changes.embedded(data)
+        elif not is_managed:  # `_restore_cluster` flushes the journal itself
+            previous = last_changes.external(config().database)
         result = restore.restore_into(
             data,
             directories,
@@ -196,6 +201,7 @@ class Command(NounCommand):
             dry_run=options["dry_run"],
             restore_access=options["restore_access"],
             accept_gaps=options["accept_gaps"],
+            previous=previous,
             say=(lambda text: None) if options["json"] else self.stdout.write,
         )
         result.drives_refused = refused
@@ -227,7 +233,9 @@ class Command(NounCommand):
             f"Backup {preview.backup} restores to {time_text(preview.restored_to)}."
             f" {restore.describe_horizon(preview)} {preview.warning}"
         )
-        plan = " ".join([plan, *report.losses(lost)])
+        missing = "" if is_running else last_changes.warning("no primary is running")
+        preview.last_changes_warning = missing
+        plan = " ".join([plan, *report.losses(lost), missing]).rstrip()
         if options["dry_run"]:
             document = {**_document(preview), "lost": lost, "dry_run": True}
             return document if options["json"] else plan
@@ -239,9 +247,9 @@ class Command(NounCommand):
         if source.found_damage:
             self._verdict = "The database is restored, but not all of its objects were found."
         if options["json"]:
-            return dict(json.loads(source.report))
+            return dict(json.loads(source.report), last_changes_warning=missing)
         restarted = "\nThe hosts that were running start again by themselves."
-        return source.report + (restarted if survey.reports else "")
+        return f"{source.report}\n{missing}".rstrip() + (restarted if survey.reports else "")
 
 
 def parse_time(text: str) -> datetime:
@@ -322,6 +330,8 @@ def _describe(result: restore.Restored) -> str:
     if result.old_data_directory:
         lines.append(f"The previous database is kept in {result.old_data_directory}.")
     warning = [] if result.warning == restore.ROLLS_FORWARD else [result.warning]
+    if result.last_changes_warning:
+        warning.append(result.last_changes_warning)
     return "\n".join(
         [*lines, *details, *warning, "Start the store, then run `objstore cluster verify`."]
     )
