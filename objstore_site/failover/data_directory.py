@@ -206,6 +206,8 @@ def make_ready_to_start(site: Site) -> None:
     with lock.acquire() as descriptor:
         if descriptor is None and not lock.has_local_process():
             raise RuntimeError(in_use_message(lock.data))
+    if descriptor is None:
+        lock.end_orphaned_backends()
 
 
 def _found(site: Site) -> None:

@@ -65,12 +65,17 @@ class DataDirectoryLock:
 
     def end_orphaned_backends(self) -> None:
         """A busy backend does not notice its postmaster's death, and would block the next start."""
-        processes = self._processes()
-        with suppress(psutil.Error):
+        titles = {}
+        with suppress(psutil.AccessDenied):
+            for process in self._processes():
+                with suppress(psutil.NoSuchProcess):
+                    if title := " ".join(process.cmdline()):  # one that is exiting has none
+                        titles[process] = title
             # Only the postmaster's children have such a title.
-            if all(" ".join(one.cmdline()).startswith("postgres: ") for one in processes):
-                for process in processes:
-                    process.send_signal(signal.SIGQUIT)
+            if all(title.startswith("postgres: ") for title in titles.values()):
+                for process in titles:
+                    with suppress(psutil.NoSuchProcess):
+                        process.send_signal(signal.SIGQUIT)
 
     @property
     def _socket(self) -> Path:
