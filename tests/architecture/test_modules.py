@@ -32,9 +32,9 @@ def test_package_files_hold_a_docstring_only() -> None:
     with_code = [name for name in packages if len(_tree(name).body) != 1]
 
     # One installs the old import paths. The others have entry points, and pin our packages.
-    assert with_code == [
-        f"{name}/__init__.py" for name in ("objstore_core", "objstore_site", "storage_nodes")
-    ]
+    allowed = ["objstore_core", "objstore_site", "storage_nodes"]
+    allowed.append("storage_nodes/cluster")  # it forwards the names of a released module
+    assert with_code == [f"{name}/__init__.py" for name in allowed]
 
 
 def test_every_top_level_package_is_pinned() -> None:

@@ -1,6 +1,6 @@
 """Processes die at every point where it could matter, under load; nothing acknowledged is lost.
 
-One store, one ledger. Every registered failpoint fires once with SIGKILL, points of different
+One store, one ledger. Each chosen failpoint fires once with SIGKILL, points of different
 kinds of process at the same time; then PostgreSQL, a node and the workers are killed and Redis is
 emptied. In the end everything the ledger says was acknowledged is read back.
 """
@@ -24,11 +24,19 @@ def store() -> Iterator[LocalStore]:
         yield made
 
 
-def test_nothing_acknowledged_is_lost_whichever_process_dies_where(store, tmp_path):
-    names = points.registered()
+def one_for_each_crash_point():
+    return {point: name for name, point in sorted(points.registered().items())}.values()
+
+
+@pytest.mark.parametrize(
+    "failpoints",
+    [one_for_each_crash_point, pytest.param(points.registered, marks=pytest.mark.extended)],
+)
+def test_nothing_acknowledged_is_lost_whichever_process_dies_where(store, tmp_path, failpoints):
+    names = failpoints()
     running = Campaign(store, tmp_path / "ledger")
     running.begin()
-    running.make_progress()
+    running.make_progress(writes=100)
 
     for together in points.rounds(names):
         running.fire(campaign.armed(together))

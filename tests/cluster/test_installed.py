@@ -117,7 +117,7 @@ def test_the_wheel_holds_nothing_of_an_earlier_build(installed):
     assert [name for name in stale if (installed / name).exists()] == []
 
 
-def test_the_wheel_has_ten_top_level_names(installed):
+def test_the_wheel_has_eleven_top_level_names(installed):
     names = {path.stem for path in installed.iterdir() if path.suffix != ".dist-info"}
 
     assert names - {"added", "bin", "__pycache__"} == {
@@ -125,7 +125,7 @@ def test_the_wheel_has_ten_top_level_names(installed):
         "objstore_aliases",
         "objstore_pytest",
     }
-    assert len(PACKAGES) == 8
+    assert len(PACKAGES) == 9
 
 
 @pytest.mark.parametrize("how", [[], ["--editable"]], ids=["wheel", "editable"])

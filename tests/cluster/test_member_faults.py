@@ -8,8 +8,9 @@ import psutil
 import psycopg
 import pytest
 
+from objects.services.reports.availability import members_to_dict
 from objstore_core.base.config import Config
-from objstore_site.failover import rotation
+from objstore_site.failover import overview, rotation
 from objstore_site.failover.rotation import Stage, Step
 from objstore_site.hosts import membership
 from objstore_site.keys import cluster_password
@@ -50,9 +51,15 @@ def sql(host, *statements):
 
 
 def wait_for_status(cluster, host, fails_over, text=""):
-    def says():
-        found = host.manage_json("cluster", "members")
+    config = Config.from_env({"OBJSTORE_HOME": str(host.home)})
+
+    def matches(found):
         return found["database_fails_over"] is fails_over and text in json.dumps(found)
+
+    def says():
+        """The command starts only once the agent's view should give the right answer."""
+        expected = members_to_dict(overview.current(config))
+        return matches(expected) and matches(host.manage_json("cluster", "members"))
 
     wait_for(says, f"the status to say {text or fails_over}", tail=cluster.log_tail)
 

@@ -19,6 +19,8 @@ REFERENCE = {
     "non-goals.md",
     "outbound.md",
     "performance.md",
+    "python-api.md",
+    "release-check.md",
     "s3-compatibility.md",
     "security.md",
     "server-upgrades.md",

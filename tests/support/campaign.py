@@ -203,10 +203,8 @@ class Campaign:
     def sql(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
         """One statement on the store's database; nothing when it is away just now."""
         try:
-            with psycopg.connect(self.store.database_url, autocommit=True) as connection:
-                cursor = connection.execute(statement, parameters)
-                return cursor.fetchall() if cursor.description else []
-        except psycopg.OperationalError:
+            return self.store.sql(statement, *parameters) or []
+        except (psycopg.OperationalError, FileNotFoundError):
             return []
 
     async def _judge(self, attempts: int, forgotten_since: int) -> Judgement:

@@ -7,7 +7,6 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
-import psycopg
 import requests
 from botocore.exceptions import ClientError
 
@@ -50,9 +49,7 @@ class Cell:
         return self.rest("GET", path).json()
 
     def sql(self, query, *parameters):
-        with psycopg.connect(self.store.database_url, autocommit=True) as connection:
-            cursor = connection.execute(query, parameters)
-            return cursor.fetchall() if cursor.description is not None else None
+        return self.store.sql(query, *parameters)
 
     def bucket(self, *, versioned=False, **options):
         """A new bucket whose home is this cell."""

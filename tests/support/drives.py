@@ -14,6 +14,7 @@ from uuid import UUID
 
 from django.db import connection
 
+from objstore_compat.memory_store import MemoryShardStore
 from objstore_core.base import failpoints
 from objstore_core.base.errors import NodeUnreachable
 from storage_nodes.cluster.fleet import Avoided
@@ -22,7 +23,6 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.verify import shard
 from storage_nodes.stores.base import ShardStore
-from tests.support.memory_store import MemoryShardStore
 from tests.support.packed import packed, random_payloads
 from tests.support.segments import MemoryDrive
 from tests.support.shard_stores import Attend, AttendedStore

@@ -6,8 +6,6 @@ import shutil
 import signal
 from contextlib import contextmanager, suppress
 
-import psycopg
-
 from benchmarks import processes
 from objstore_site.failover.reports import read_view
 from objstore_site.hosts import membership
@@ -124,8 +122,7 @@ class Cluster:
 
     def wait_for_policy(self, name):
         def is_chosen():
-            with psycopg.connect(self.running[0].database_url) as database:
-                return database.execute("SELECT policy FROM default_policy").fetchone() == (name,)
+            return self.running[0].sql("SELECT policy FROM default_policy") == [(name,)]
 
         wait_for(is_chosen, f"the policy {name}", tail=self.log_tail)
 

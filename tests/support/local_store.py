@@ -24,6 +24,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
+import psycopg
 import requests
 
 from benchmarks import processes
@@ -75,6 +76,7 @@ class LocalStore:
         self._settings = dict(settings)
         self._runner: subprocess.Popen[bytes] | None = None
         self._ports = free_ports(8)
+        self._idle_connections: list[psycopg.Connection] = []
 
     @property
     def access(self) -> Access:
@@ -228,6 +230,27 @@ class LocalStore:
         found = json.loads(self.manage(*arguments, "--json"))
         assert isinstance(found, dict)
         return found
+
+    def sql(self, query: str, *parameters: object) -> list[tuple] | None:
+        """The rows of one statement. Connections are reused, because polls come in thousands."""
+        connection = self._connection()
+        try:
+            cursor = connection.execute(query, parameters, prepare=False)
+            return cursor.fetchall() if cursor.description is not None else None
+        finally:
+            self._idle_connections.append(connection)
+
+    def _connection(self) -> psycopg.Connection:
+        while True:
+            try:
+                connection = self._idle_connections.pop()
+                connection.execute("")
+            except IndexError:
+                return psycopg.connect(self.database_url, autocommit=True)
+            except psycopg.OperationalError:
+                connection.close()
+            else:
+                return connection
 
     def wait_for_console(self) -> str:
         """The console's URL, once it answers. It starts after the gateway."""

@@ -15,8 +15,6 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-import psycopg
-
 from benchmarks.client import Signer, once
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
@@ -139,9 +137,7 @@ class Resting:
         return {(segment, index) for segment, index in rows}
 
     def sql(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
-        with psycopg.connect(self.store.database_url, autocommit=True) as connection:
-            cursor = connection.execute(statement, parameters)
-            return cursor.fetchall() if cursor.description else []
+        return self.store.sql(statement, *parameters) or []
 
     @contextmanager
     def paused(self, family: str) -> Iterator[None]:

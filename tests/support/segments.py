@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from uuid import UUID
 
+from objstore_compat.memory_store import MemoryShardFile, MemoryShardStore
 from objstore_core.base.config import config
 from objstore_core.base.errors import DriveGone
 from storage_nodes.formats.shard_name import ShardName
@@ -18,7 +19,6 @@ from storage_nodes.segment_rows import Whereabouts
 from storage_nodes.segments import Segments
 from storage_nodes.stores.base import Buffer, Purpose, ShardReader
 from storage_nodes.write.pack import Later
-from tests.support.memory_store import MemoryShardFile, MemoryShardStore
 
 
 @dataclass(frozen=True)

@@ -158,7 +158,10 @@ class Run:
         self.start_servers()
         with _locked(self.directory / "template.lock"):
             self._make_template()
-        create_database(self.postgres.url("postgres"), name, template=TEMPLATE)
+        with psycopg.connect(self.postgres.url("postgres"), autocommit=True) as connection:
+            # Since PostgreSQL 15, the default is to write every page to the WAL too.
+            strategy = "strategy file_copy" if connection.info.server_version >= 150000 else ""
+            connection.execute(f'create database "{name}" template {TEMPLATE} {strategy}')
 
     def _make_template(self) -> None:
         done = self.directory / "template.done"

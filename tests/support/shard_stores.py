@@ -2,9 +2,9 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 
+from objstore_compat.memory_store import MemoryShardFile, MemoryShardReader, MemoryShardStore
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.stores.base import Buffer, Purpose, ShardStore
-from tests.support.memory_store import MemoryShardFile, MemoryShardReader, MemoryShardStore
 
 BLOCK = bytes(range(256)) * 16
 

@@ -5,9 +5,9 @@ from uuid import uuid4
 
 import pytest
 
+from objstore_compat.memory_store import MemoryShardStore
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import ShardStore
-from tests.support.memory_store import MemoryShardStore
 from tests.support.nodes import RunningNode, running_node
 
 

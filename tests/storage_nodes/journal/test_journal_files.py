@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from uuid import UUID
 
+from objstore_compat.memory_store import MemoryShardStore
 from storage_nodes.formats.shard_name import FileName, JournalName
 from storage_nodes.journal import files as journal_files
 from storage_nodes.journal.files import SYNC_EVERY, Writing, new_attempt
 from storage_nodes.journal.format import Encoder, JournalHeader, Place
-from tests.support.memory_store import MemoryShardStore
 from tests.support.shard_stores import AttendedStore
 
 PIECE = 4 << 20

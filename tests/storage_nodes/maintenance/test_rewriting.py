@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 
+from objstore_compat.memory_store import MemoryShardStore
 from objstore_core.base.errors import NotEnoughShards, ShardCorrupt
 from objstore_core.base.names import new_id
 from storage_nodes.erasure.coded_layout import CodedLayout
@@ -19,7 +20,6 @@ from storage_nodes.maintenance import copies, encoder, rebuild
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.gather import Gathering, gathered_size
 from storage_nodes.policy import policy
-from tests.support.memory_store import MemoryShardStore
 from tests.support.packed import packed, random_payloads
 
 CLUSTER = UUID(int=7)

@@ -41,7 +41,10 @@ def rest(store):
 
 # Playwright keeps an event loop running in this thread, which other modules must not see.
 @pytest.fixture(scope="module")
-def browser(chromium):
+def browser(request, chromium):
+    """The headless shell needs half the CPU. It has no PDF viewer, unlike the "full" browser."""
+    if getattr(request, "param", "") != "full":
+        chromium = shutil.which("chromium-headless-shell") or chromium
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=chromium, args=["--disable-gpu"])

@@ -255,6 +255,7 @@ def test_a_rows_menu_copies_edits_renames_and_deletes(page, rest, bucket):
     sees(page, "Nothing here yet")
 
 
+@pytest.mark.parametrize("browser", ["full"], indirect=True)
 def test_tables_json_and_pdf_are_previewed(page, rest, bucket):
     files = {"a.csv": "city;n\nLima;1\nCork;2\n", "a.json": '{"a":[1]}', "a.pdf": image("PDF")}
     for name, content in files.items():

@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 
+from objstore_compat.memory_store import MemoryShardStore
 from objstore_core.base.errors import ShardCorrupt
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums, footer_size
@@ -18,7 +19,6 @@ from storage_nodes.maintenance.verify import coded
 from storage_nodes.maintenance.verify.findings import Finding, Throttle
 from storage_nodes.policy import policy
 from tests.support.drives import CLUSTER
-from tests.support.memory_store import MemoryShardStore
 from tests.support.shard_stores import AttendedStore
 from tests.support.verifying import flip, shorter
 

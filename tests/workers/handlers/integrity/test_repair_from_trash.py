@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
+from objstore_compat.memory_store import MemoryShardStore
 from objstore_core.base import config as configuration
 from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_file import HEADER_SIZE
@@ -15,7 +16,6 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild, returning
 from tests.support.coded import coded, payload_of
 from tests.support.drives import MemoryStorage, SealedPack, ask, big
-from tests.support.memory_store import MemoryShardStore
 from tests.support.nodes import RunningNode, running_node
 from tests.support.shard_stores import content, publish
 from tests.support.verifying import Stock

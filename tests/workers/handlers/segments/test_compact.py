@@ -11,6 +11,7 @@ import pytest
 from django.db import connection, transaction
 
 from objects.maintenance import rewrite
+from objstore_compat.memory_store import MemoryShardStore
 from objstore_core.base import config as configuration
 from objstore_core.base.io import bridge
 from objstore_core.base.names import new_id
@@ -24,7 +25,6 @@ from storage_nodes.maintenance.gather import Moved
 from storage_nodes.policy import policy
 from tests.support.coded import coded, content, payload_of
 from tests.support.drives import CLUSTER, MemoryStorage, SealedPack, ask, forget, located
-from tests.support.memory_store import MemoryShardStore
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform, rounds_of
 from workers.handlers.segments import collect, compact
