@@ -1,5 +1,6 @@
 """Opening the stores that earlier releases wrote, which `tests/golden` keeps as archives."""
 
+import fcntl
 import tarfile
 from contextlib import contextmanager
 
@@ -25,10 +26,14 @@ def unpacked(release, settings):
             tar.extraction_filter = getattr(tarfile, "data_filter", None)
             tar.extractall(home)
         store = LocalStore(home, settings)
-        try:
-            yield store
-        finally:
-            store.kill_everything()
+        with open(__file__) as lock:
+            # The archived hosts of clusters all listen on the same address.
+            if any(home.glob("**/host.json")):
+                fcntl.flock(lock, fcntl.LOCK_EX)
+            try:
+                yield store
+            finally:
+                store.discard()
 
 
 def restore_database(home):
