@@ -95,7 +95,7 @@ test-quick: servers ## A part of `test`: the architecture, the lower layers and 
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster or extended)" --suite main tests \
 		$(addprefix --ignore tests/,smoke objstore_site objstore_features objstore_api/s3/live objstore_api/rest objstore_api/swift objstore_api/graphql objstore_api/dashboard)
 
-test-extended: venv-test ## What CI leaves out: slow whole-store tests, and the manual's examples that need their own store
+test-extended: venv-test ## What CI leaves out: slow variants of the whole-store tests, and the manual's slower examples
 	@$(COMPILE)
 	$(PYTEST) -m extended $(or $(TESTS),tests)
 

@@ -37,6 +37,7 @@ def wait_until_trashed(store, segment):
     wait_for(is_trashed, "the shards to be trashed", tail=store.log_tail)
 
 
+@pytest.mark.extended
 def test_a_restore_to_a_time_brings_back_what_was_deleted_and_names_what_is_gone():
     with running_store(SMALL) as store:
         s3 = patient_client(store)

@@ -16,8 +16,7 @@ from tests.support.local_store import SMALL, LocalStore, wait_for
 # Packs stay open as long as they do by default, so only a join can end the first host's.
 SETTINGS = {name: value for name, value in SMALL.items() if "_PACKING_" not in name}
 SETTINGS["OBJSTORE_NODES_DESCRIPTORS"] = "false"
-extended = pytest.mark.extended
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(900)]
 
 
 class Host(LocalStore):
@@ -48,12 +47,12 @@ def hosts(drive_counts):
     ("drive_counts", "policy"),
     [
         ((1, 1, 1), "rep-3"),
-        pytest.param((3, 3, 3), "ec-6-3", marks=extended),
-        pytest.param((4, 4, 4), "ec-6-3", marks=extended),
+        ((3, 3, 3), "ec-6-3"),
+        ((4, 4, 4), "ec-6-3"),
         # No drive paths: three nodes of four directories.
-        pytest.param((0, 3, 3), "ec-6-3", marks=extended),
-        pytest.param((1, 3, 4), "ec-4-3", marks=extended),
-        pytest.param((4, 3, 1), "ec-4-3", marks=extended),
+        ((0, 3, 3), "ec-6-3"),
+        ((1, 3, 4), "ec-4-3"),
+        ((4, 3, 1), "ec-4-3"),
     ],
 )
 def test_the_first_host_is_destroyed_once_status_allows_it(hosts, policy, database, redis_url):

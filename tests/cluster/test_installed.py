@@ -255,6 +255,7 @@ def test_the_manuals_pytest_example_gets_a_store_and_leaves_nothing(installed, t
     assert not processes.of_home(home)
 
 
+@pytest.mark.extended
 def test_a_temporary_store_does_not_get_the_applications_broker(monkeypatch):
     monkeypatch.setenv("BROKER_URL", "memory://")
     with temporary_store() as store:

@@ -17,7 +17,7 @@ from objstore_site.keys import cluster_password
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(1500)]
 
 
 @pytest.fixture(scope="module")
@@ -127,7 +127,6 @@ def test_standbys_keep_their_copies_until_they_can_be_cloned_and_then_take_turns
     assert (linked.root / "ssd" / "PG_VERSION").exists()
 
 
-@pytest.mark.extended
 def test_a_switchover_keeps_the_feed_cursors(cluster):
     primary = cluster.settled()
     is_journaled = "SELECT 1 FROM journal_state WHERE origin = journal_origin()"
@@ -143,7 +142,6 @@ def test_a_switchover_keeps_the_feed_cursors(cluster):
     assert sql(successor, "SELECT state FROM feed_cursor WHERE name = 't'") == [("active",)]
 
 
-@pytest.mark.extended
 def test_a_primary_whose_patroni_hangs_stops_before_another_is_promoted(cluster):
     primary = cluster.settled()
     others = [host for host in cluster.hosts if host is not primary]
@@ -181,7 +179,6 @@ def test_the_password_is_rotated_while_the_hosts_keep_running(cluster):
     primary.manage("jobs", "run", "usage", "--wait")
 
 
-@pytest.mark.extended
 def test_a_rotation_is_finished_after_the_primary_died_as_the_only_host_with_the_password(cluster):
     primary, new = cluster.settled(), "cd" * 24
     survivor = next(host for host in cluster.hosts if host is not primary)

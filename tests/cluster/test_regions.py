@@ -98,6 +98,7 @@ def test_deletes_and_conflicts_during_an_outage_converge(regions):
     assert len(history(west.s3, "both")) == 6
 
 
+@pytest.mark.extended
 def test_minio_works_as_a_plain_target(regions, minio):
     east, fields = regions[0], ("Key", "IsLatest", "Size")
     create_versioned("plain", east.s3, minio)
@@ -121,6 +122,7 @@ def test_minio_works_as_a_plain_target(regions, minio):
     assert east.store.command("replication", "verify", "plain").returncode == 0
 
 
+@pytest.mark.extended
 def test_minio_buckets_import_byte_for_byte_and_again_for_the_difference(regions, minio):
     east, buckets = regions[0], ("moved", "flat")
     create_versioned("moved", minio)

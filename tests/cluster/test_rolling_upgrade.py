@@ -17,7 +17,7 @@ from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
 from tests.support.repository import REPOSITORY
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(1800)]
 
 
 def check_out(release, directory):
@@ -103,7 +103,6 @@ def test_no_request_fails_while_a_highly_available_cluster_of_b1a71524_is_upgrad
         assert third.manage_json("backup", "verify", backup["id"])["passed"]
 
 
-@pytest.mark.extended
 def test_no_request_fails_while_a_cluster_of_4fc61f5_is_upgraded_and_converted(tmp_path):
     check_out("4fc61f5", tmp_path)
     # That release's settings look for Chart.js in django-unfold, which is no longer installed.

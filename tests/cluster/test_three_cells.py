@@ -8,6 +8,12 @@ from tests.support.cells import error_code, isolated, protected, put, read, wait
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1200)]
 
 
+def test_the_others_take_over_from_a_killed_cell():
+    with three_cells() as cells:
+        assert Campaign(cells, seed=1).run(["kill"])["put"]
+
+
+@pytest.mark.extended
 def test_automatic_failover_from_its_start_to_the_removal_of_a_cell():
     with three_cells() as cells:
         assert Campaign(cells, seed=1).run(["kill", "move"])["put"]

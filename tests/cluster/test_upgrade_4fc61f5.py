@@ -24,7 +24,7 @@ SETTINGS = SMALL | {"OBJSTORE_JOBS_UPLOAD_TTL_S": DECADES, "OBJSTORE_EVENTS_RETR
 SETTINGS["OBJSTORE_NODES_DESCRIPTORS"] = "false"
 
 
-@pytest.mark.parametrize("source", ["database", "drives"])
+@pytest.mark.parametrize("source", ["database", pytest.param("drives", marks=pytest.mark.extended)])
 def test_it_opens_and_its_unfinished_work_goes_on(source):
     with unpacked("4fc61f5", SETTINGS) as store:
         open_and_check(store, source)

@@ -27,6 +27,16 @@ pytestmark = [
         not (shutil.which("curl") and shutil.which("jq")), reason="NOT TESTED: needs curl and jq"
     ),
 ]
+# These pages start the most commands.
+EXTENDED = {
+    *("access-logs.md", "audit.md", "iam.md", "iceberg.md", "inventory.md", "replication.md"),
+    *("select.md", "sftp.md", "tiers.md", "websites.md"),
+}
+PAGES = [
+    pytest.param(page, marks=[pytest.mark.extended] if page in EXTENDED else [])
+    for page in HOW_TOS
+    if page not in OWN_TEST
+]
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +58,7 @@ def terminal(first_terminal):
     return terminal
 
 
-@pytest.mark.parametrize("page", [page for page in HOW_TOS if page not in OWN_TEST])
+@pytest.mark.parametrize("page", PAGES)
 def test_the_examples_print_what_the_page_shows(terminal, page, tmp_path):
     if any(re.search(r"(?m)^mc ", example.code) for example in examples(page)):
         mc = Mc(tmp_path)
@@ -77,6 +87,7 @@ def test_the_brokers_example_reaches_kafka(terminal):
         wait_for(lambda: b"parcels/a.txt" in [one.key() for one in kafka.records("uploads")], "it")
 
 
+@pytest.mark.extended
 def test_the_import_example_copies_a_bucket_of_minio(terminal):
     with ExitStack() as cleanup:
         endpoint = minio.Minio(cleanup, {}).start(*free_ports(1))

@@ -26,6 +26,7 @@ EXTENDED = {
     "upgrades-servers": ["cluster/test_server_maintenance.py"],
     "extended-membership": ["cluster/test_membership.py"],
     "extended-member-faults": ["cluster/test_member_faults.py"],
+    "extended-recovery": ["cluster/test_recovery_campaign.py"],
     "extended-cluster-a-l": ["cluster/test_[a-l]*.py"],
     "extended-cluster-m-q": ["cluster/test_[m-q]*.py"],
     "extended-cluster-r-z": ["cluster/test_*.py"],

@@ -11,7 +11,7 @@ from tests.support.timing.cpu import CpuMeter
 
 SHARED = "(shared servers and pytest's controller)"
 COLLECTION = "(collection)"
-_SAMPLE_EVERY_S = 0.5
+_SAMPLE_EVERY_S = 1.0
 
 
 class Timings:

@@ -38,6 +38,7 @@ def test_a_lifecycle_rule_is_previewed_saved_and_deleted(page, rest, bucket):
     sees(page, "No rules yet")
 
 
+@pytest.mark.extended
 def test_protection_and_version_limits_ask_before_they_are_saved(page, rest, bucket):
     rest("POST", "kms-keys", json={"name": bucket})
     rest("PUT", f"buckets/{bucket}/versioning", json={"enabled": True})
@@ -93,6 +94,7 @@ def test_a_policy_is_built_checked_and_explained_before_it_is_saved(page, rest, 
     sees(page, "Bucket policy: saved")
 
 
+@pytest.mark.extended
 def test_pages_are_accessible_on_a_dark_phone(page, bucket):
     page.emulate_media(color_scheme="dark")
     page.set_viewport_size({"width": 375, "height": 700})

@@ -73,6 +73,7 @@ def test_a_new_bucket_takes_a_dropped_folder_and_a_large_file(page, rest, tmp_pa
     assert {name: archive.read(name) for name in archive.namelist()} == small
 
 
+@pytest.mark.extended
 def test_uploads_ask_before_replacing_and_can_be_retried_and_cancelled(
     page, rest, bucket, tmp_path, console_errors
 ):
@@ -164,6 +165,7 @@ def held_console(store):
         server.shutdown()
 
 
+@pytest.mark.extended
 def test_an_upload_continues_on_other_pages(page, rest, bucket, held_console, tmp_path):
     url, released = held_console
     content, questions = random.Random(2).randbytes(17 << 20), []

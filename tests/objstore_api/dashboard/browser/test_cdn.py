@@ -2,6 +2,7 @@
 
 from urllib.parse import urlsplit
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.objstore_api.dashboard.browser.support import assert_accessible
@@ -10,6 +11,7 @@ from tests.objstore_features.cdn.support import DOMAIN, SECRET, fetch
 from tests.support.local_store import wait_for
 
 
+@pytest.mark.extended
 def test_a_cdn_is_registered_attached_shared_and_purged(page, store, rest, tmp_path):
     rest("PUT", "buckets/cached", json={})
     rest("PUT", "buckets/cached/objects/a.txt", data=b"one")

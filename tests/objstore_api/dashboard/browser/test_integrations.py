@@ -56,6 +56,7 @@ def test_a_webhook_is_tested_added_and_removed(page):
     press(page, "Remove event target", "Removed thumbnails.")
 
 
+@pytest.mark.extended
 def test_a_tier_is_tested_added_and_removed(page, minio):
     page.goto("/ui/integrations/tiers/")
     follow(page, "Add tier", "S3")
@@ -69,6 +70,7 @@ def test_a_tier_is_tested_added_and_removed(page, minio):
     press(page, "Remove tier", "Removed OFFSITE.")
 
 
+@pytest.mark.extended
 def test_backups_go_to_a_new_destination_without_a_restart(page, minio):
     there = client_for(minio.url, *ROOT)
     there.create_bucket(Bucket="database")
@@ -91,6 +93,7 @@ def test_backups_go_to_a_new_destination_without_a_restart(page, minio):
     expect(page.get_by_text("Removed the destination.")).to_be_visible()
 
 
+@pytest.mark.extended
 def test_minio_is_imported_followed_and_cut_over(page, rest, minio, tmp_path):
     old, mc = client_for(minio.url, *ROOT), Mc(tmp_path)
     mc.alias("old", minio.url, *ROOT)

@@ -76,6 +76,7 @@ def test_a_new_key_works_in_boto3_and_its_requests_show_up(page, store):
     assert_accessible(page)
 
 
+@pytest.mark.extended
 def test_draining_a_drive(page, store, rest):
     spare = store.home / "spare"
     spare.mkdir()

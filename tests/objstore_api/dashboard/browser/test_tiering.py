@@ -1,10 +1,12 @@
 """The tiering pages."""
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.objstore_api.dashboard.browser.support import assert_accessible, confirm
 
 
+@pytest.mark.extended
 def test_a_level_is_previewed_mapped_and_unmapped(page, rest, store):
     rest("PUT", "buckets/tiering", json={})
     headers = {"x-amz-storage-class": "INTELLIGENT_TIERING"}

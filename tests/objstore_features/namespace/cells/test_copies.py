@@ -85,6 +85,7 @@ def test_a_copy_has_the_noncurrent_dates_and_access_times_of_its_home(east, west
     east.wait(lambda: east.sql(reads, bucket) == west.sql(reads, bucket), "the access times")
 
 
+@pytest.mark.extended
 def test_a_version_that_is_overtaken_and_never_sent_still_dates_its_predecessor(east, west):
     bucket, name = protected(west, east), f"key-{secrets.token_hex(4)}"
     west.rest("POST", "kms-keys", json={"name": name})
@@ -100,6 +101,7 @@ def test_a_version_that_is_overtaken_and_never_sent_still_dates_its_predecessor(
     assert east.sql(dates, bucket) == west.sql(dates, bucket)
 
 
+@pytest.mark.extended
 def test_a_disabled_key_closes_the_standby_until_it_is_disabled_there_too(east, west):
     bucket, name = protected(west, east), f"key-{secrets.token_hex(4)}"
     for cell in (east, west):
@@ -116,6 +118,7 @@ def test_a_disabled_key_closes_the_standby_until_it_is_disabled_there_too(east, 
     east.wait(lambda: east.role(bucket) == "standby", "the standby")
 
 
+@pytest.mark.extended
 def test_segments_in_any_container_tie_it_to_their_manifests(east, west):
     videos, dynamic, static = (west.bucket(versioned=True) for _ in range(3))
     session, account = swift(west)

@@ -53,6 +53,7 @@ def test_a_key_that_is_disabled_only_at_the_standby_makes_it_incomplete(east, we
     east.rest("PATCH", f"kms-keys/{name}", json={"enabled": True})
 
 
+@pytest.mark.extended
 def test_a_merge_that_cannot_finish_can_be_given_up(east, west):
     bucket, name = protected(west, east), f"key-{secrets.token_hex(4)}"
     west.rest("POST", "kms-keys", json={"name": name})

@@ -82,6 +82,7 @@ def test_a_restore_takes_back_only_what_no_other_cell_has_a_part_in(east, west):
         assert bucket not in east.problems()
 
 
+@pytest.mark.extended
 def test_a_directory_whose_disks_were_rolled_back_learns_from_the_others(east, west):
     shared, alone, key = protected(east, west), east.bucket(), new_key(east)
     leaving, erased = east.bucket(), put(east, shared, "erased")

@@ -22,6 +22,7 @@ from tests.support.iceberg import SCHEMA, catalog_at, ids, new_warehouse, rows
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.extended
 def test_eight_writers_lose_no_commit_to_a_killed_gateway_or_a_move(east, west):
     bucket = new_warehouse(east, east.bucket())
     numbers, acknowledged, refused = itertools.count(2), [1], []
@@ -79,6 +80,7 @@ def test_the_commits_of_both_sides_of_a_failover_are_kept(east, west):
     assert (home.list_tables("sales"), ids(home, orders)) == ([items, orders], [1, 2, 3])
 
 
+@pytest.mark.extended
 def test_a_standby_gets_no_commit_whose_files_it_lacks(east, west):
     bucket = new_warehouse(west, protected(west, east))
     wait_for_standby(bucket, west, east)

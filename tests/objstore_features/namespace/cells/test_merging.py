@@ -123,6 +123,7 @@ def test_a_version_that_is_deleted_before_it_arrives_stays_deleted_unless_locked
     east.rest("DELETE", "namespace/notices")
 
 
+@pytest.mark.extended
 def test_deleting_a_null_version_covers_the_earlier_ones_that_have_not_arrived(east, west):
     buckets = plain, suspended = west.bucket(), west.bucket()
     west.s3.put_bucket_versioning(Bucket=suspended, VersioningConfiguration={"Status": "Suspended"})
@@ -172,6 +173,7 @@ def test_deleting_a_null_version_covers_the_earlier_ones_that_have_not_arrived(e
     assert east.sql(count) == before
 
 
+@pytest.mark.extended
 def test_expiry_in_one_cell_hides_no_write_of_the_other(east, west):
     bucket = protected(west, east)
     old = {key: put(west, bucket, key, b"old") for key in ("expires-west", "expires-east")}
@@ -195,6 +197,7 @@ def test_expiry_in_one_cell_hides_no_write_of_the_other(east, west):
     assert [read(east.s3, bucket, key) for key in old] == [b"new"] * 2
 
 
+@pytest.mark.extended
 def test_a_bucket_that_was_deleted_meanwhile_stays_closed_at_its_former_home(east, west):
     bucket = protected(west, east)
     with cut(east, west):

@@ -132,6 +132,7 @@ def slow_last_step(west):
     control.write_text("")
 
 
+@pytest.mark.extended
 def test_a_move_gets_more_time_when_its_last_step_is_always_slow(east, west, slow_last_step):
     bucket = west.bucket()
     west.s3.put_object(Bucket=bucket, Key="a", Body=b"kept")
@@ -195,6 +196,7 @@ def test_a_bucket_that_works_with_another_does_not_move_unasked(east):
         assert f"{source} writes access logs to {logs}" in refusal.text
 
 
+@pytest.mark.extended
 def test_a_move_waits_for_the_tier_of_archived_objects(east, west, tmp_path_factory):
     def add_tier(cell):
         options = {"location": str(tmp_path_factory.mktemp(cell.name))}

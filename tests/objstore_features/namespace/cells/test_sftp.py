@@ -60,6 +60,7 @@ def sftp(east):
     east.rest("DELETE", f"ssh-keys/{key['id']}")
 
 
+@pytest.mark.extended
 def test_a_store_of_an_earlier_release_cannot_join_once_there_is_a_key(east, sftp):
     token = east.store.manage("namespace", "token").strip()
     with pytest.raises(InvalidRequest, match="has SSH keys"):
@@ -83,6 +84,7 @@ def test_no_request_fails_while_the_bucket_moves(east, west, sftp):
     assert west.s3.get_object(Bucket=bucket, Key="large")["Body"].read() == content
 
 
+@pytest.mark.extended
 def test_an_open_file_follows_a_failover(east, west, sftp):
     sftp.chdir(bucket := protected(west, east))
     put(sftp, "before", b"1")
