@@ -13,16 +13,14 @@ from __future__ import annotations
 import gc
 import os
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import hypothesis
 import pytest
-from botocore.loaders import JSONFileLoader
 from django.conf import settings
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
 
-from tests.support import scheduling, session, suites
+from tests.support import botocore_models, scheduling, session, suites
 from tests.support.fixtures import disarmed, operator  # noqa: F401
 from tests.support.timing.plugin import Timings
 
@@ -75,8 +73,7 @@ def pytest_configure(config: pytest.Config) -> None:
     del os.environ["DJANGO_SETTINGS_MODULE"]
     # Django's work factor costs up to a second per password. Child processes keep it.
     PBKDF2PasswordHasher.iterations = 1000
-    # Each remote and tier has a botocore session of its own, which would parse the models again.
-    JSONFileLoader.load_file = staticmethod(cache(JSONFileLoader().load_file))
+    botocore_models.share()
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
