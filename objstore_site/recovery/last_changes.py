@@ -82,6 +82,16 @@ def copy_to_journal(
     return ""
 
 
+def require_clean_stop(data: Path) -> None:
+    """Raises `BackupError` if a member's database, killed or still running, may have more."""
+    if os.path.exists(data / "postmaster.pid"):
+        raise BackupError(
+            "No primary is running, and this host's database was not stopped cleanly, so it may"
+            " hold changes that the journal lacks. Nothing was restored. First start the hosts or"
+            " run `objstore cluster recover`, or accept the loss with --accept-gaps."
+        )
+
+
 def warning(reason: str) -> str:
     """What to tell the operator of a restore that has only the backup and the journal."""
     return (

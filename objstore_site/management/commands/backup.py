@@ -243,6 +243,8 @@ class Command(NounCommand):
             raise CommandError(f"{plan} All hosts would pause and go back. {survey.precautions}")
         if is_running:
             flush_journal(is_required=not options["accept_gaps"])
+        elif not options["accept_gaps"]:
+            last_changes.require_clean_stop(site.home.database)
         recovery.recover(survey, source, self.stderr.write)
         if source.found_damage:
             self._verdict = "The database is restored, but not all of its objects were found."
