@@ -32,6 +32,7 @@ FLAGS = {
     "--redis-url": "redis.url",
     "--default-policy": "coding.default_policy",
     "--apply": "cluster.apply",
+    "--keys-on-drives": "crypto.keys_on_drives",
     "--log-level": "logs.level",
 }
 

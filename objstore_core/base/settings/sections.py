@@ -330,6 +330,8 @@ class Tiering:
 class Crypto:
     """Keys outside the database."""
     master_key_file: Path = setting("$home/keys/master.key", "File with the master key, which encrypts secret keys and the local KMS keys; created on first start.")
+    keys_on_drives: bool | None = setting("auto", "`on` keeps the keys on the drives, encrypted under the root password or a passphrase, and `off` removes them. `auto` keeps them if the home is on a data disk.", kind=text.boolean_or_auto, env="OBJSTORE_KEYS_ON_DRIVES")
+    keys_passphrase_file: Path | None = setting("", "File whose first line protects the keys on the drives, instead of the root password.", kind=text.optional_path, env="OBJSTORE_KEYS_PASSPHRASE_FILE")
     accept_old_signatures: bool = setting("true", "After a rotation of the master key, accept the presigned URLs and table credentials of the old key until they expire. Turn it off if that key has leaked.")
 
 

@@ -177,6 +177,10 @@ def boolean(raw: str) -> bool:
     raise ValueError("not true or false")
 
 
+def boolean_or_auto(raw: str) -> bool | None:
+    return None if raw.lower() in ("auto", "") else boolean(raw)
+
+
 def path(raw: str) -> Path:
     if not raw:
         raise ValueError("a path is needed")
